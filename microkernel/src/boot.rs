@@ -133,7 +133,8 @@ fn start_root(boot: &Info, mut free: FreeRegions, platform: &acpi::Platform, arc
     info.cores = core_count() as u64;
     info.tsc_hz = time::tsc_hz();
     info.tables = platform.tables.map(|(address, bytes)| [address, bytes]);
-    info.ram_end = [1 << 32, u64::MAX].map(|limit| boot.map.ram_end(limit));
+    info.ram.iter_mut().zip(boot.map.pages()).for_each(|(place, pages)| *place = pages.into());
+    info.rsdp = boot.rsdp.and_then(|at| loader::bytes(at, 36)?.try_into().ok()).expect("the tables were read");
     info.screen = boot.screen;
     (info.xcr0, info.xsave_bytes) = arch::fpu::layout();
     info.microcode = processor::identify().revision.into();
@@ -162,10 +163,9 @@ fn start_root(boot: &Info, mut free: FreeRegions, platform: &acpi::Platform, arc
     regions.sort_unstable_by_key(|r| Reverse(r.end - r.start));
     let large = regions.iter().filter(|r| r.end - r.start > 4096);
     for (i, region) in large.enumerate() {
-        let bytes = region.end - region.start;
-        let made = create(payer, |h| Untyped::new_boot(h, region.start, bytes)).expect("reserve");
+        let made = create(payer, |h| Untyped::new_boot(h, region.start, region.end - region.start)).expect("reserve");
         put(abi::ROOT_CAP_UNTYPED + i as u64, made.any());
-        info.untyped[i] = abi::Window { address: region.start, bytes };
+        info.untyped[i] = region.clone().into();
         info.untyped_count = i as u64 + 1;
     }
     #[cfg(feature = "check")]

@@ -18,11 +18,7 @@ use crate::object::{
     reachable_core,
 };
 use crate::percore::{core, core_count};
-use crate::{get, log, panic, set};
-
-/// MACHINE_GSI flags.
-const IRQ_LEVEL: u64 = 1;
-const IRQ_LOW: u64 = 2;
+use crate::{get, idle, log, panic, set};
 
 /// Revocation steps of one system call, at least; see [`CSpace::revoke_some`].
 const REVOKE_STEPS: usize = 64;
@@ -328,9 +324,8 @@ fn irq(call: Call, handler: &IrqHandler) -> Result<Answered, Refusal> {
 fn cpu(call: Call, cpu: &Cpu) -> Result<Answered, Refusal> {
     match call.method() {
         abi::CPU_ID => call.answer([cpu.index as u64, 0]),
-        abi::CPU_ERROR | abi::CPU_REGISTER | abi::CPU_SPECULATION if cpu.index != core().index => {
-            Err(Error::BadState.into())
-        }
+        abi::CPU_ERROR..=abi::CPU_SLEEP if cpu.index != core().index => Err(Error::BadState.into()),
+        abi::CPU_SLEEP => call.answer(idle::choose(core(), call.words()).ok_or(Error::BadArgument).argument(0)?),
         abi::CPU_ERROR => call.answer(machine_check::take().map_or([0; 2], |(_, error)| error)),
         abi::CPU_REGISTER => call.answer([sensor(call.words()[0]).ok_or(Error::BadArgument).argument(0)?, 0]),
         abi::CPU_SPECULATION if !speculation::set_controls(call.words()[0]) => Err(Error::BadArgument).argument(0),
@@ -355,7 +350,7 @@ fn machine(call: Call, machine: &Machine) -> Result<Answered, Refusal> {
             space.check_empty(c).argument(2)?;
             let core = reachable_core(b as usize).argument(1)?;
             let gsi = u32::try_from(a).map_err(|_| Error::BadArgument).argument(0)?;
-            let (level, low) = (d & IRQ_LEVEL != 0, d & IRQ_LOW != 0);
+            let (level, low) = (d & abi::IRQ_LEVEL != 0, d & abi::IRQ_LOW != 0);
             let target = if d >> 32 == 0 { core.apic_id() << 24 } else { (d >> 32) as u32 };
             let handler = claim_vector(IrqSource::Pin { gsi, level }, payer)?;
             if !handler.route(target, low) {
@@ -377,7 +372,7 @@ fn machine(call: Call, machine: &Machine) -> Result<Answered, Refusal> {
         #[cfg(feature = "check")]
         kcore::check::MACHINE_CHECK => return call.answer(crate::check::run(a != 0)),
         abi::MACHINE_EXIT if a > 127 => Err(Error::BadArgument).argument(0)?,
-        abi::MACHINE_EXIT => panic::exit(a as u32, [b, c, d]),
+        abi::MACHINE_EXIT => panic::exit(a as u32, b),
         abi::MACHINE_DEFEND => speculation::choose(a & (speculation::NO_SMAP - 1), b),
         abi::MACHINE_REGISTER => {
             let done = |number| {

@@ -32,7 +32,7 @@ pub static SYMBOLS: SpinLock<&[u8]> = SpinLock::new(&[]);
 /// Ends the run: all cores stop. QEMU exits with the status, by its isa-debug-exit device; a real
 /// machine restarts unless the status is 0. `off` lists the port writes that switch a machine off:
 /// each half of a word is one write, with the port below and its 16-bit value above.
-pub fn exit(status: u32, off: [u64; 3]) -> ! {
+pub fn exit(status: u32, off: u64) -> ! {
     if late::is_late() {
         tell_linux();
     }
@@ -49,7 +49,7 @@ pub fn exit(status: u32, off: [u64; 3]) -> ! {
     if has_failed {
         apic::delay_us(PAUSE * 1_000_000);
     }
-    for write in off.into_iter().flat_map(|word| [word as u32, (word >> 32) as u32]).filter(|&write| write != 0) {
+    for write in [off as u32, (off >> 32) as u32].into_iter().filter(|&write| write != 0) {
         // SAFETY: the holder of the Machine capability knows these ports from the firmware.
         unsafe { x86::io::outw(write as u16, (write >> 16) as u16) };
         apic::delay_us(500_000); // time for the firmware to act
@@ -121,7 +121,7 @@ pub fn exception(vector: u64, frame: *mut Regs) -> ! {
     print_registers(r);
     // A machine check can come from user mode, where rbp has any value.
     backtrace(if r.cs & 3 == 0 { r.rbp } else { 0 }, r.rip);
-    exit(STATUS_PANIC, [0; 3])
+    exit(STATUS_PANIC, 0)
 }
 
 #[panic_handler]
@@ -134,7 +134,7 @@ fn panic(info: &PanicInfo) -> ! {
     }
     print_registers(&registers);
     backtrace(registers.rbp, 0);
-    exit(STATUS_PANIC, [0; 3])
+    exit(STATUS_PANIC, 0)
 }
 
 /// The registers of the caller. (The panic itself has overwritten some; rbx, rbp and r12 to r15

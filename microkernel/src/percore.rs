@@ -49,6 +49,8 @@ pub struct Core {
     pub has_breakpoints: Cell<bool>,
     /// Whether user mode may use tiles (AMX).
     pub has_tiles: Cell<bool>,
+    /// The manner and the argument of CPU_SLEEP.
+    pub sleep: Cell<(u32, u32)>,
     pub storm: Storm,
     /// TSC that the timer is programmed for.
     pub armed: Cell<Option<u64>>,

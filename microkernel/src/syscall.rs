@@ -26,7 +26,7 @@ global_asm!(
     flags_user = const FLAGS_USER,
     kernel_stack_bit = const memory::STACK_BIT,
     reschedule = const Core::RESCHEDULE,
-    sleep_mwait = const abi::LINK_SLEEP_MWAIT,
+    sleep_mwait = const abi::SLEEP_MWAIT,
     user_end = sym memory::USER_END,
     user_code = const USER_CODE,
     user_data = const USER_DATA,

@@ -23,6 +23,8 @@ pub const TIMEOUT: Duration = Duration::from_secs(600);
 struct Case {
     name: &'static str,
     memory: &'static str,
+    /// The value of QEMU's `-machine`.
+    board: &'static str,
     devices: Devices,
     /// If set, GRUB on the disk starts Tacet, by this firmware. Otherwise QEMU loads it.
     firmware: Option<Firmware>,
@@ -30,10 +32,16 @@ struct Case {
     driver: &'static str,
 }
 
+/// Newer machines may lack the old timer. Boots by GRUB keep it, because GRUB needs it.
+const WITHOUT_PIT: &str = "pit=off";
+/// QEMU's default chipset has no MCFG. Published logs of EC2 and of Google's cloud show the same one.
+const RENTED: &str = "pc";
+
 const CASES: &[Case] = &[
     Case {
         name: "root on NVMe, network by e1000e",
         memory: "1G",
+        board: WITHOUT_PIT,
         devices: Devices { disk: Disk::Nvme, network: Network::E1000e, ports: false },
         firmware: None,
         disk: "/nvme/nvme0/nvme0n1",
@@ -42,6 +50,7 @@ const CASES: &[Case] = &[
     Case {
         name: "root on a RAID controller, network by igb, behind PCI Express ports",
         memory: "1G",
+        board: WITHOUT_PIT,
         devices: Devices { disk: Disk::Megaraid, network: Network::Igb, ports: true },
         firmware: None,
         disk: "/0000:01:00.0/host",
@@ -50,6 +59,7 @@ const CASES: &[Case] = &[
     Case {
         name: "root and network by virtio as it was before version 1",
         memory: "1G",
+        board: WITHOUT_PIT,
         devices: Devices { disk: Disk::VirtioLegacy, network: Network::VirtioLegacy, ports: false },
         firmware: None,
         disk: "/virtio0/block/vda",
@@ -58,6 +68,7 @@ const CASES: &[Case] = &[
     Case {
         name: "root on a controller that reaches 32-bit addresses only, with memory above 4 GiB",
         memory: "5G",
+        board: WITHOUT_PIT,
         devices: Devices { disk: Disk::Ehci, network: Network::E1000e, ports: false },
         firmware: None,
         disk: "/usb1/",
@@ -66,9 +77,37 @@ const CASES: &[Case] = &[
     Case {
         name: "from a disk on AHCI by a BIOS, network by e1000, which has no MSI",
         memory: "1G",
+        board: "q35",
         devices: Devices { disk: Disk::Ahci, network: Network::E1000, ports: false },
         firmware: Some(Firmware::Bios),
         disk: "/ata",
+        driver: "e1000",
+    },
+    Case {
+        name: "from a disk on a rented machine like EC2's, with NVMe",
+        memory: "4G",
+        board: RENTED,
+        devices: Devices { disk: Disk::Nvme, network: Network::Virtio, ports: false },
+        firmware: Some(Firmware::Bios),
+        disk: "/nvme/nvme0/nvme0n1",
+        driver: "virtio_net",
+    },
+    Case {
+        name: "from a disk on a rented machine like Google's, with SCSI by virtio",
+        memory: "4G",
+        board: RENTED,
+        devices: Devices { disk: Disk::Scsi, network: Network::VirtioLegacy, ports: false },
+        firmware: Some(Firmware::Uefi),
+        disk: "/virtio0/host",
+        driver: "virtio_net",
+    },
+    Case {
+        name: "from a disk on a rented machine with QEMU's defaults, IDE and e1000",
+        memory: "1G",
+        board: RENTED,
+        devices: Devices { disk: Disk::Ide, network: Network::E1000, ports: false },
+        firmware: Some(Firmware::Bios),
+        disk: "/0000:00:01.1/ata",
         driver: "e1000",
     },
 ];
@@ -94,17 +133,13 @@ fn check(builder: &Builder, case: &Case) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let service = Service::first(1);
     let mut system = Payload::Tacet { kernel: &kernel, archive: &archive, service };
-    let mut machine = Machine { memory: case.memory.into(), ..machine() };
+    let machine = Machine { memory: case.memory.into(), ..machine() }.with(["-machine", case.board]);
     if let Some(firmware) = case.firmware {
         let disk = folder.path().join("disk");
         let words = mk_build::disk_command_line(service, &format!("{CONSENT} tacet_job"));
         let access = Access { key: None, password: "secret" };
         mk_build::make_disk(&builder.kernels()?, &words, &image, &access, &disk)?;
         (image, system) = (disk, Payload::Disk { firmware });
-    } else {
-        // Newer machines may lack the old timer (PIT). Boots by GRUB keep it, because GRUB needs
-        // it.
-        machine.extra = ["-machine", "pit=off"].map(Into::into).into();
     }
     let data: Vec<u8> = (0..1_000_000u32).flat_map(u32::to_le_bytes).collect();
     let port = serve(data.clone())?;

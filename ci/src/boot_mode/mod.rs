@@ -7,6 +7,7 @@ pub mod crash;
 pub mod defences;
 pub mod devices;
 pub mod driver;
+pub mod firmware;
 pub mod giant;
 pub mod guest;
 pub mod health;

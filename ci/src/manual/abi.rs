@@ -337,7 +337,7 @@ mod tests {
             )* };
         }
         same!(CoreSet Regs TrapFrame DebugRegs MapItem VcpuState LocalCalls DecoupledFrame MessagePage RootBoot LinuxBoot NodeMemory
-              Window Ecam RootBus LateBoot Upcalls IdleSet Answers Link);
+              Window Ecam LateBoot Upcalls IdleSet Answers Link);
         assert_eq!(count, abi.structures.len(), "a structure is not compared: {:?}", abi.structures.keys());
     }
 

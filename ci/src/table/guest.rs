@@ -1,7 +1,7 @@
 //! The suites of the slice `guest`.
 
 use super::{GUEST_LINUX, HOST, MACHINE, MICROKERNEL, PRODUCT, THE_MODULE, USUAL};
-use crate::boot_mode::{defences, servers};
+use crate::boot_mode::{defences, firmware, servers};
 use crate::checkout::coccinelle;
 use crate::combined;
 use crate::harness::suite::Paths::Checks;
@@ -98,6 +98,34 @@ pub const ROWS: &[Suite] = &[
         lane: Lane::Beside,
         run: |run, tally| {
             servers::run(&run.builder.with_flavor(Flavor::Small), run.filter, tally);
+            Ok(())
+        },
+        ..USUAL
+    },
+    Suite {
+        name: "firmware",
+        tier: Tier::Full(Slice::Guest),
+        about: "boot mode and ACPI: nodes, pins, the power button, the sleep of cores, errors, and AML that does harm",
+        cpu_seconds: Some(90),
+        paths: &[
+            Checks(GUEST_LINUX),
+            Checks(MICROKERNEL),
+            Checks(&[
+                "linux-guest-patches/files/arch/um/os-mk/acpi.c",
+                "linux-guest-patches/files/arch/um/os-mk/pci.c",
+                "linux-guest-patches/files/arch/um/os-mk/pins.c",
+                "linux-guest-patches/files/arch/um/os-mk/sleep.c",
+            ]),
+            Checks(&["ci/tests/firmware", "ci/src/boot_mode/firmware.rs", "linux-guest-patches/pack-headers"]),
+            PRODUCT,
+        ],
+        packages: &[MACHINE, HOST, &["firmware"]],
+        tools: Tools::Debug,
+        builds: &[Build::Image, Build::SmallLinux],
+        lane: Lane::Beside,
+        run: |run, tally| {
+            let flavor = if run.is_whole { run.settings.flavor() } else { Flavor::Small };
+            firmware::run(&run.builder.with_flavor(flavor), run.is_whole, run.filter, tally);
             Ok(())
         },
         ..USUAL

@@ -10,7 +10,7 @@ keeps_data() {
 
 drivers_come_again() {
 	modprobe i2c_i801 && modprobe -r i2c_i801 || return
-	grep -q 0000:00:1f.2 results/disk && return
+	if grep -q 0000:00:1f.2 results/disk || [ ! -e /sys/bus/pci/devices/0000:00:1f.2 ]; then return; fi
 	echo 0000:00:1f.2 >/sys/bus/pci/drivers/ahci/unbind && echo 0000:00:1f.2 >/sys/bus/pci/drivers/ahci/bind
 }
 

@@ -44,7 +44,7 @@ static void follow_intel_idle(struct cpuidle_driver *driver, struct mk_link *lin
 	for (i = 1; i < driver->state_count; i++) {
 		if (driver->states[i].flags & (CPUIDLE_FLAG_UNUSABLE | CPUIDLE_FLAG_OFF))
 			continue;
-		link->sleep = MK_LINK_SLEEP_MWAIT;
+		link->sleep = MK_SLEEP_MWAIT;
 		link->sleep_argument = driver->states[i].flags >> INTEL_HINT_SHIFT;
 	}
 }
@@ -62,10 +62,10 @@ static void follow_acpi(struct cpuidle_driver *driver, unsigned int cpu, struct 
 		if (!state->valid)
 			continue;
 		if (state->entry_method == ACPI_CSTATE_FFH)
-			link->sleep = MK_LINK_SLEEP_MWAIT;
+			link->sleep = MK_SLEEP_MWAIT;
 		/* By a port, a deeper type would need flushed caches or a stopped bus master. */
 		else if (state->entry_method == ACPI_CSTATE_SYSTEMIO && state->type <= ACPI_STATE_C2)
-			link->sleep = MK_LINK_SLEEP_PORT;
+			link->sleep = MK_SLEEP_PORT;
 		else
 			continue;
 		link->sleep_argument = state->address;
@@ -89,8 +89,8 @@ void decouple_choose_sleep(struct decouple_seat *seat)
 		follow_intel_idle(driver, link);
 	else if (!strcmp(driver->name, "acpi_idle"))
 		follow_acpi(driver, cpu, link);
-	if (link->sleep != MK_LINK_SLEEP_HALT)
+	if (link->sleep != MK_SLEEP_HALT)
 		pr_info_once("decouple: idle siblings sleep by %s %#x\n",
-			     link->sleep == MK_LINK_SLEEP_MWAIT ? "MWAIT" : "the port",
+			     link->sleep == MK_SLEEP_MWAIT ? "MWAIT" : "the port",
 			     link->sleep_argument);
 }

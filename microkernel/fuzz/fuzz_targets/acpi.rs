@@ -213,7 +213,7 @@ fuzz_target!(|input: Input| {
     // Eight passes through the root table, with one read of each entry and two of each table.
     assert!(machine.reads.get() <= 20 + 8 * IMAGE / 4);
     let ecams_of = |platform: &acpi::Platform| {
-        let (address, bytes) = platform.tables[3];
+        let (address, bytes) = platform.tables[2];
         mcfg::ecams(machine.bytes(address, bytes as usize).unwrap_or_default()).collect::<Vec<_>>()
     };
     if input.damage.is_empty() {

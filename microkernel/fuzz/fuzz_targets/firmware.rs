@@ -5,10 +5,10 @@ use abi::Window;
 use kcore::processor::{Processor, Vendor};
 use libfuzzer_sys::fuzz_target;
 use plan::memory::Use;
-use plan::{Machine, Plan, bridges, options};
+use plan::{Machine, Plan, options};
 
-fuzz_target!(|input: [&[u8]; 8]| {
-    let [srat, slit, mcfg, dmar, ivrs, dsdt, spcr, microcode] = input;
+fuzz_target!(|input: [&[u8]; 7]| {
+    let [srat, slit, mcfg, dmar, ivrs, spcr, microcode] = input;
     let _ = kcore::acpi::Console::read(spcr);
     for (vendor, signature) in [(Vendor::Intel, 0x5_0657), (Vendor::Amd, 0x83_0f10)] {
         let processor = Processor { vendor, signature, revision: 1, is_virtual: false };
@@ -18,19 +18,18 @@ fuzz_target!(|input: [&[u8]; 8]| {
     let machine = Machine {
         cores: &[0, 1, 256],
         free: &free,
-        ram_end: [2 << 30, 17 << 32],
+        address_bits: 46,
+        ram: &free,
         ioapics: &[0xfec0_0000],
-        has_tpm: true,
         srat,
         slit,
         mcfg,
         dmar,
         ivrs,
-        bridges: &Vec::from_iter(bridges::declared(dsdt)),
         image_bytes: 1 << 25,
     };
     let Ok(options) = options::parse(b"tacet.crash=192M", 3) else { unreachable!() };
-    if let Ok(plan) = Plan::make(&machine, &options, &mut |_, _| Ok(())) {
+    if let Ok(plan) = Plan::make(&machine, &options) {
         assert!(plan.memory.of(Use::Linux).all(|part| usize::from(part.node) < plan.numa.nodes()));
     }
 });

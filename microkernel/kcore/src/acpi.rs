@@ -30,9 +30,9 @@ pub struct Platform {
     /// I/O port of ACPI's timer.
     pub timer: Option<u16>,
     /// Addresses and lengths of tables that user level reads: SRAT and SLIT (cores and memory of
-    /// each NUMA node), FADT (how to switch off), MCFG (PCI's configuration space), DMAR and IVRS
-    /// (IOMMUs). 0 and 0 if a table is missing.
-    pub tables: [(u64, u64); 6],
+    /// each NUMA node), MCFG (PCI's configuration space), DMAR and IVRS (IOMMUs). 0 and 0 if a
+    /// table is missing.
+    pub tables: [(u64, u64); 5],
     pub console: Option<Console>,
     /// Whether the DMAR offers interrupt remapping, and does not ask for xAPIC mode.
     pub offers_x2apic: bool,
@@ -131,8 +131,8 @@ pub fn parse(memory: &Memory, rsdp: u64) -> Result<Platform, Malformed> {
         let address = addresses.find(|&address| memory(address, 4) == Some(signature.as_bytes()))?;
         Some((address, table(memory, address, signature)?))
     };
-    let found = ["SRAT", "SLIT", "FACP", "MCFG", "DMAR", "IVRS"].map(|name| find(name).unwrap_or_default());
-    let platform = Platform::read(find("APIC").unwrap_or_default().1, found[2].1, found[4].1)?;
+    let found = ["SRAT", "SLIT", "MCFG", "DMAR", "IVRS"].map(|name| find(name).unwrap_or_default());
+    let platform = Platform::read(find("APIC").unwrap_or_default().1, find("FACP").unwrap_or_default().1, found[3].1)?;
     let console = find("SPCR").and_then(|(_, spcr)| Console::read(spcr));
     Ok(Platform { tables: found.map(|(address, table)| (address, table.len() as u64)), console, ..platform })
 }
@@ -272,7 +272,7 @@ mod tests {
         let p = parse(&machine(&entries), 0).unwrap();
         assert_eq!(p.cores[..], [0, 1, 256]);
         assert_eq!(p.ioapics[..], [IoApic { address: 0xfec0_0000, gsi_base: 0 }]);
-        assert_eq!(p.tables, [(0, 0), (3000, 45), (0, 0), (0, 0), (0, 0), (0, 0)]);
+        assert_eq!(p.tables, [(0, 0), (3000, 45), (0, 0), (0, 0), (0, 0)]);
     }
 
     #[test]

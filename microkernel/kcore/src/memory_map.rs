@@ -62,17 +62,14 @@ impl<'a> Map<'a> {
         self.entries().any(|entry| entry.usable && overlap(&entry.span, span))
     }
 
-    /// Whether a span has whole pages of RAM, and so must not become a device Range. RAM that
-    /// shares a page with a firmware table does not count: like the rest of that page it is never
-    /// used.
-    pub fn has_pages_in(self, span: &Range<u64>) -> bool {
-        self.entries().any(|entry| entry.usable && whole_pages(&entry.span).is_some_and(|pages| overlap(&pages, span)))
+    /// The whole pages of RAM, which must not become device Ranges. RAM that shares a page with a
+    /// firmware table does not count: like the rest of that page it is never used.
+    pub fn pages(self) -> impl Iterator<Item = Range<u64>> + 'a {
+        self.entries().filter(|entry| entry.usable).filter_map(|entry| whole_pages(&entry.span))
     }
 
-    /// End of the last RAM that begins below `limit`.
-    pub fn ram_end(self, limit: u64) -> u64 {
-        let ram = self.entries().filter(|entry| entry.usable && entry.span.start < limit);
-        ram.map(|entry| entry.span.end).max().unwrap_or(0)
+    pub fn has_pages_in(self, span: &Range<u64>) -> bool {
+        self.pages().any(|pages| overlap(&pages, span))
     }
 
     /// Free memory below `limit`. Where entries overlap, reserved wins.
@@ -266,7 +263,6 @@ mod tests {
         ]);
         let map = Map::new(&records, RECORD).unwrap();
         assert_eq!(free(&map.free(0x300_000)), [0..0x8000, 0x9000..0x24_000, 0x100_000..0x200_000]);
-        assert_eq!([0x28_000, 0x200_000].map(|limit| map.ram_end(limit)), [0x24_000, u64::MAX]);
         assert!(map.has_ram_in(&(0x23_fff..0x30_000)) && !map.has_ram_in(&(0x24_000..0x100_000)));
         assert!(map.has_ram_in(&(0x8000..0x8001)) && map.has_ram_in(&(u64::MAX - 1..u64::MAX)));
     }

@@ -76,6 +76,10 @@ fn own_registers() -> Outcome {
     register(&[SYSENTER_ESP, 1, 0x1230])?;
     equal(register(&[SYSENTER_ESP, 0])?, 0x1230)?;
     support::refused(register(&[SYSENTER_ESP | 1 << 32, 0]), Error::BadArgument)?;
+    let sleep = |core, manner: u32| invoke(abi::ROOT_CAP_CPU + core, abi::CPU_SLEEP, &[manner.into(), 0]);
+    sleep(0, abi::SLEEP_HALT)?;
+    support::refused(sleep(0, abi::SLEEP_PORT + 1), Error::BadArgument)?;
+    support::refused(sleep(1, abi::SLEEP_HALT), Error::BadState)?;
     let set_controls = |core| invoke(abi::ROOT_CAP_CPU + core, abi::CPU_SPECULATION, &[0, 1]);
     set_controls(0)?;
     support::refused(set_controls(1), Error::BadState)

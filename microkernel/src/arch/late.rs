@@ -5,7 +5,7 @@ use core::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 unsafe extern "C" {
     fn wrmsr_checked(register: u32, value: u64) -> bool;
-    /// Waits for an interrupt in a manner LINK_SLEEP_*, unless the scheduler must run. It has Linux's defences for the other
+    /// Waits for an interrupt in a manner SLEEP_*, unless the scheduler must run. It has Linux's defences for the other
     /// hardware thread of the core.
     pub safe fn sleep(manner: u32, argument: u32);
     /// Overwrites the predictions of returns, which IBPB keeps on some processors, and executes VERW. Microcode against

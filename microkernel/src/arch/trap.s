@@ -407,10 +407,13 @@ sleeping:
     xor edx, edx
     monitor
     mov eax, esi
+    sti
     mwait
-    RETURN
+    jmp halted
+# An interrupt ends this sleep although it is not allowed.
 3:  in al, dx
-    RETURN
+    sti
+    jmp halted
 4:  mov rax, rdi
     xor edx, edx
     monitor

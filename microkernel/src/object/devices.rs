@@ -34,7 +34,7 @@ pub enum IrqSource {
 
 /// First interrupt vector for devices. Each pin has a vector of its own, and those for messages follow.
 const FIRST_VECTOR: usize = 0x30;
-const PIN_VECTORS: usize = 16;
+const PIN_VECTORS: usize = abi::PINS as usize;
 
 /// The handlers of pins, and then those of messages. A handler has the same vector on all cores, so an interrupt moves to
 /// another core by changing only the address in the device's message, and a message that is on its way is not lost.

@@ -98,9 +98,21 @@ pub struct Linux {
 impl Linux {
     /// `make` in the kernel tree in which this Linux was built.
     pub fn make(&self) -> Result<Command> {
+        Ok(gnu_make(&self.kernel_tree()?))
+    }
+
+    /// Packs the files with which a node builds modules.
+    pub fn pack_headers(&self, tree: &Tree, file: &Path) -> Result<()> {
+        let mut command = Command::new(tree.root().join("linux-guest-patches/pack-headers"));
+        let status = command.arg(self.kernel_tree()?).arg(file).status()?;
+        anyhow::ensure!(status.success(), "cannot pack the headers");
+        Ok(())
+    }
+
+    fn kernel_tree(&self) -> Result<PathBuf> {
         let versions = crate::support::cache::sorted_names(&self.modules)?;
         let version = versions.first().with_context(|| format!("{} is empty", self.modules.display()))?;
-        Ok(gnu_make(&fs::canonicalize(self.modules.join(version).join("build"))?))
+        fs::canonicalize(self.modules.join(version).join("build")).context("this needs a Linux that a clone has built")
     }
 }
 

@@ -40,6 +40,9 @@ pub struct Arguments {
     /// Write microkernel, root task, and Linux with its modules to this file, for `tacet-upgrade`
     #[arg(long, value_name = "FILE", group = "output", conflicts_with_all = ["service", "append"])]
     kernels: Option<PathBuf>,
+    /// Write the headers of Linux to this file, with which a node builds modules
+    #[arg(long, value_name = "FILE", group = "output", conflicts_with_all = ["service", "append", "install", "key"])]
+    headers: Option<PathBuf>,
     /// Write a folder for a TFTP server, from which machines start by PXE
     #[arg(long, value_name = "FOLDER", group = "output")]
     pxe: Option<PathBuf>,
@@ -111,7 +114,8 @@ impl Arguments {
         let iso = self.iso.as_deref().map(|file| ("--iso", file));
         let disk = self.disk.as_deref().map(|file| ("--disk", file));
         let pxe = self.pxe.as_deref().map(|folder| ("--pxe", folder));
-        iso.or(disk).or(pxe).or(self.kernels.as_deref().map(|file| ("--kernels", file)))
+        let headers = self.headers.as_deref().map(|file| ("--headers", file));
+        iso.or(disk).or(pxe).or(headers).or(self.kernels.as_deref().map(|file| ("--kernels", file)))
     }
 
     fn command_line(&self) -> String {
@@ -138,6 +142,9 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<()> {
     };
     if options.pxe.is_some() {
         return make_netboot(builder, options, file);
+    }
+    if options.headers.is_some() {
+        return fwq::earlier::replace(file, || builder.linux()?.pack_headers(builder.tree(), file));
     }
     // The new file is written beside its final place, so that one rename makes it appear complete.
     let folder = folder_of(file);

@@ -12,6 +12,11 @@ pub enum Disk {
     Nvme,
     /// SATA
     Ahci,
+    /// SCSI by virtio, as in Google's cloud
+    Scsi,
+    /// IDE of QEMU's default chipset
+    #[value(skip)]
+    Ide,
     /// SAS on a RAID controller, LSI's MegaRAID 2108
     Megaraid,
     /// A USB stick on an xHCI controller
@@ -60,7 +65,7 @@ impl Devices {
             Disk::Virtio | Disk::VirtioLegacy => "",
             Disk::Nvme => "root=/dev/nvme0n1",
             Disk::Ahci => "root=/dev/sda",
-            Disk::Megaraid | Disk::Usb | Disk::Ehci => "root=/dev/sda rootwait",
+            Disk::Scsi | Disk::Ide | Disk::Megaraid | Disk::Usb | Disk::Ehci => "root=/dev/sda rootwait",
         }
     }
 
@@ -80,8 +85,9 @@ impl Devices {
                 self.add(command, "ahci,id=sata");
                 command.args(["-device", "ide-hd,drive=d0,bootindex=1,bus=sata.0"]);
             }
-            Disk::Megaraid => {
-                self.add(command, "megasas-gen2,id=raid");
+            Disk::Ide => self.add(command, "ide-hd,drive=d0,bootindex=1"),
+            Disk::Scsi | Disk::Megaraid => {
+                self.add(command, if self.disk == Disk::Scsi { "virtio-scsi,id=raid" } else { "megasas-gen2,id=raid" });
                 command.args(["-device", "scsi-hd,drive=d0,bootindex=1,bus=raid.0"]);
             }
             Disk::Usb | Disk::Ehci => {

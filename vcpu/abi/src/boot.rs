@@ -12,10 +12,8 @@ pub const MAX_NODES: usize = 128;
 pub const MAX_PIECES: usize = 192;
 /// Most pieces of PCI's configuration space (ECAM): segments, or parts of them.
 pub const MAX_ECAMS: usize = 256;
-/// Most windows of PCI memory. The registers of IOMMUs and IOAPICs, some twenty for each socket, split it.
+/// Most windows: the machine addresses between RAM and the registers of IOMMUs and APICs.
 pub const MAX_WINDOWS: usize = 512;
-/// Most root buses of PCI whose NUMA nodes Linux is told of.
-pub const MAX_ROOT_BUSES: usize = 256;
 pub const MAX_IOAPICS: usize = 128;
 /// Most IrqHandlers for messages.
 pub const MAX_MSI: usize = 2304;
@@ -27,7 +25,7 @@ pub const MAX_DISTANCES: usize = 16384;
 const _: () = assert!(MAX_DISTANCES == MAX_NODES * MAX_NODES);
 
 /// First word of [`RootBoot`] and of [`LinuxBoot`]: "Tacet" and a version.
-pub const BOOT_MAGIC: u64 = 0x0006_7465_6361_5400;
+pub const BOOT_MAGIC: u64 = 0x0007_7465_6361_5400;
 
 /// Priority of Linux's vCPUs and of their deputies.
 pub const LINUX_PRIORITY: u64 = 100;
@@ -40,8 +38,14 @@ pub struct Window {
     pub bytes: u64,
 }
 
+impl From<core::ops::Range<u64>> for Window {
+    fn from(span: core::ops::Range<u64>) -> Self {
+        Self { address: span.start, bytes: span.end.saturating_sub(span.start) }
+    }
+}
+
 /// Size of a [`RootBoot`], in whole pages.
-pub const ROOT_BOOT_BYTES: u64 = 12288;
+pub const ROOT_BOOT_BYTES: u64 = 16384;
 
 /// Boot information for the root task, from the kernel. Its address is in rdi when the root task
 /// starts.
@@ -51,11 +55,11 @@ pub struct RootBoot {
     pub cores: u64,
     /// TSC ticks per second.
     pub tsc_hz: u64,
-    /// End of the RAM that begins below 4 GiB, and end of all RAM. Devices lie above.
-    pub ram_end: [u64; 2],
-    /// ACPI's SRAT, SLIT, FADT, MCFG, DMAR and IVRS: physical address and length of each; 0 and 0
-    /// if the table is missing.
-    pub tables: [[u64; 2]; 6],
+    /// All RAM, free or not, in whole pages. Unused entries have 0 bytes.
+    pub ram: [Window; MAX_UNTYPED],
+    /// ACPI's SRAT, SLIT, MCFG, DMAR and IVRS: physical address and length of each; 0 and 0 if the
+    /// table is missing.
+    pub tables: [[u64; 2]; 5],
     /// The screen as Multiboot2 describes it (3.6.12): physical address (8 bytes); bytes of a line,
     /// width and height (4 each); bits of a pixel and kind (1 each; kind 1: red, green and blue).
     /// All 0 if the boot loader reported no screen.
@@ -81,6 +85,8 @@ pub struct RootBoot {
     pub untyped: [Window; MAX_UNTYPED],
     /// Kernel command line, zero terminated.
     pub cmdline: [u8; 1024],
+    /// A copy of ACPI's RSDP, which leads to all tables.
+    pub rsdp: [u8; 36],
 }
 
 impl RootBoot {
@@ -117,16 +123,13 @@ pub const LINUX_CAP_MEMORY: u64 = 4;
 pub const LINUX_CAP_LOG: u64 = 5;
 /// Endpoint to the root task (ROOT_POWEROFF, ...).
 pub const LINUX_CAP_ROOT: u64 = 6;
-/// Window i of PCI memory as a device Range: LINUX_CAP_WINDOW + i.
+/// Window i as a device Range: LINUX_CAP_WINDOW + i.
 pub const LINUX_CAP_WINDOW: u64 = 272;
-/// Piece i of PCI's configuration space as a device Range: LINUX_CAP_ECAM + i.
-pub const LINUX_CAP_ECAM: u64 = 16;
 /// IrqHandlers for MSI: LINUX_CAP_MSI + i, i < msi_count.
 pub const LINUX_CAP_MSI: u64 = 2832;
-/// IrqHandlers for the interrupt pins of PCI devices without MSI: LINUX_CAP_PIN + i, i < PINS. They
-/// interrupt core 0.
+/// IrqHandlers for pins, from [`ROOT_PIN`](crate::ROOT_PIN): LINUX_CAP_PIN + i, i < PINS. They interrupt core 0.
 pub const LINUX_CAP_PIN: u64 = 8;
-pub const PINS: u64 = 8;
+pub const PINS: u64 = 16;
 /// The highest priority that Linux may give a thread of its cores: the ceiling of its Cpu capabilities.
 pub const LINUX_CEILING: u64 = 128;
 /// Cpu capability of core c: LINUX_CAP_CPU + c.
@@ -155,11 +158,6 @@ pub struct NodeMemory {
     pub node: u64,
 }
 
-/// Address of a TPM's registers. If the machine has a TPM, one window covers them; all other
-/// windows belong to PCI devices.
-pub const TPM_ADDRESS: u64 = 0xfed4_0000;
-pub const TPM_BYTES: u64 = 0x5000;
-
 /// PCI's configuration space (ECAM) for consecutive buses of one segment: 1 MiB for each bus,
 /// beginning with `first_bus`. The address 0 means that the machine has no ECAM, and that
 /// [`ROOT_CONFIGURATION`](crate::ROOT_CONFIGURATION) reaches these buses.
@@ -170,15 +168,6 @@ pub struct Ecam {
     pub bytes: u64,
     pub segment: u32,
     pub first_bus: u32,
-}
-
-/// The NUMA node of a root bus of PCI, and of all devices behind it.
-#[repr(C)]
-#[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
-pub struct RootBus {
-    pub segment: u16,
-    pub bus: u8,
-    pub node: u8,
 }
 
 /// Size of a [`LinuxBoot`], in whole pages.
@@ -218,21 +207,19 @@ pub struct LinuxBoot {
     pub vcpu_offset: u64,
     pub message_offset: u64,
     pub apic_id: [u32; MAX_CORES],
-    /// Number of NUMA nodes, at least one; then the node of each core, and the parts of Linux's
-    /// memory on each node.
+    /// Number of NUMA nodes, at least one; then ACPI's proximity domain of each node, the node of
+    /// each core, and the parts of Linux's memory on each node.
     pub nodes: u64,
+    pub domain_of_node: [u32; MAX_NODES],
     pub node_of_core: [u8; MAX_CORES],
     pub node_memory: [NodeMemory; MAX_PIECES],
     /// Distance from node a to node b: `[a * MAX_NODES + b]`. Within a node it is 10 (ACPI 6.5,
     /// 5.2.17).
     pub distance: [u8; MAX_DISTANCES],
-    /// PCI: addresses of the Ranges in the slots LINUX_CAP_ECAM + i and LINUX_CAP_WINDOW + i.
+    /// PCI's configuration space, and the addresses of the Ranges in the slots LINUX_CAP_WINDOW + i.
     /// Unused entries, at the end, have 0 bytes.
     pub ecams: [Ecam; MAX_ECAMS],
     pub windows: [Window; MAX_WINDOWS],
-    /// The root buses whose nodes are known.
-    pub root_bus_count: u64,
-    pub root_buses: [RootBus; MAX_ROOT_BUSES],
     pub msi_count: u64,
     /// For a second Linux: the `node_memory` of the Linux that has crashed, which is mapped read-only from
     /// LINUX_CRASHED on. Otherwise all 0.
@@ -255,12 +242,14 @@ pub struct LinuxBoot {
     pub xcr0: u64,
     /// Zero-terminated Linux command line.
     pub cmdline: [u8; 1024],
+    /// As [`RootBoot::rsdp`].
+    pub rsdp: [u8; 36],
 }
 
 const _: () =
     assert!(ROOT_CAP_CPU + MAX_CORES as u64 <= ROOT_CAP_FREE && ROOT_CAP_UNTYPED + MAX_UNTYPED as u64 <= ROOT_CAP_CPU);
-const _: () = assert!(LINUX_CAP_PIN + PINS <= LINUX_CAP_ECAM && LINUX_CAP_ECAM + MAX_ECAMS as u64 <= LINUX_CAP_WINDOW);
-const _: () = assert!(LINUX_CAP_WINDOW + MAX_WINDOWS as u64 <= LINUX_CAP_CPU);
+const _: () =
+    assert!(LINUX_CAP_PIN + PINS <= LINUX_CAP_WINDOW && LINUX_CAP_WINDOW + MAX_WINDOWS as u64 <= LINUX_CAP_CPU);
 const _: () =
     assert!(LINUX_CAP_CPU + MAX_CORES as u64 <= LINUX_CAP_VCPU && LINUX_CAP_VCPU + MAX_CORES as u64 <= LINUX_CAP_MSI);
 const _: () = assert!(LINUX_CAP_MSI + MAX_MSI as u64 <= LINUX_CAP_FREE && MAX_MSI.is_multiple_of(MSI_VECTORS));

@@ -111,14 +111,6 @@ pub struct Upcalls {
     pub has_tsc_deadline: u32,
 }
 
-// Values of `Link::sleep`: the manner in which a core without a thread waits.
-/// By HLT.
-pub const LINK_SLEEP_HALT: u32 = 0;
-/// By MWAIT, with the hint `Link::sleep_argument`.
-pub const LINK_SLEEP_MWAIT: u32 = 1;
-/// By a read of the I/O port `Link::sleep_argument`, as ACPI defines it for AMD's processors.
-pub const LINK_SLEEP_PORT: u32 = 2;
-
 /// `DecoupledFrame::answer`, only after a late start: fill the [`LATE_WIPED_BYTES`] at `Link::wiped` with zeros. The
 /// thread does not run on: `state` becomes FRAME_TRAPPED again, the doorbell rings, and the frame is unchanged.
 pub const LATE_ANSWER_WIPE: u32 = 8;
@@ -185,7 +177,7 @@ pub struct Link {
     /// The core's request for a clock frequency, for [`LINK_SPEED`].
     pub speed: u64,
     pub speed_register: u32,
-    /// A value LINK_SLEEP_*. Linux writes it, and its argument, before the core starts.
+    /// A value SLEEP_*. Linux writes it, and its argument, before the core starts.
     pub sleep: u32,
     pub sleep_argument: u32,
     /// The list for [`LATE_ANSWER_WRITE`] and [`LATE_ANSWER_READ`].

@@ -217,15 +217,19 @@ pub const IRQ_CORE: u64 = 83;
 /// Machine: (destination slot) makes an IrqHandler for messages: see [`crate::MSI_VECTORS`].
 pub const MACHINE_MSI: u64 = 96;
 /// Machine: (global system interrupt, core, destination slot, flags) makes an IrqHandler for an
-/// IOAPIC pin. Flags: 1 level triggered, 2 active low. If an IOMMU checks interrupts, the upper
+/// IOAPIC pin. The flags are IRQ_LEVEL and IRQ_LOW. If an IOMMU checks interrupts, the upper
 /// half of the flags is the upper half of the pin's entry, in place of the core.
 pub const MACHINE_GSI: u64 = 97;
+/// The pin is level triggered.
+pub const IRQ_LEVEL: u64 = 1;
+/// The pin is active low.
+pub const IRQ_LOW: u64 = 2;
 /// Machine: (physical address, pages, destination slot) makes a device Range. Addresses of RAM are
 /// refused.
 pub const MACHINE_DEVICE: u64 = 98;
-/// Machine: (status 0..127, port writes x 3) ends the run. QEMU exits with `status * 2 + 1`. A real
+/// Machine: (status 0..127, port writes) ends the run. QEMU exits with `status * 2 + 1`. A real
 /// machine keeps running, so the kernel then does the port writes, half a second apart: each half
-/// of a word is one write, with the port in its lower 16 bits and the value in its upper 16 bits. 0
+/// of the word is one write, with the port in its lower 16 bits and the value in its upper 16 bits. 0
 /// means no write. A status other than 0 restarts the machine. Each but [`EXIT_RESTART`] is a failure: the screen first
 /// shows the end of the log for half a minute.
 pub const MACHINE_EXIT: u64 = 99;
@@ -272,9 +276,20 @@ pub const CPU_REGISTER: u64 = 130;
 /// Cpu: (CONTROL_* bits, 1 for an IBPB or 0) sets the core's speculation controls. BadArgument: the processor refuses
 /// them. BadState: the caller is on another core.
 pub const CPU_SPECULATION: u64 = 131;
+/// Cpu: (SLEEP_*, argument) chooses how the core waits while it has nothing to do. BadArgument: the processor lacks that
+/// manner. BadState: the caller is on another core.
+pub const CPU_SLEEP: u64 = 132;
+
+// The manners in which a core waits.
+/// By HLT.
+pub const SLEEP_HALT: u32 = 0;
+/// By MWAIT. The argument is its hint.
+pub const SLEEP_MWAIT: u32 = 1;
+/// By a read of the I/O port in the argument, as ACPI defines it for AMD's processors.
+pub const SLEEP_PORT: u32 = 2;
 
 // Messages from Linux to the root task: labels on the root task's endpoint.
-/// (status) Linux shut down in order.
+/// (port writes) Linux shut down in order. The writes of [`MACHINE_EXIT`] switch the machine off.
 pub const ROOT_POWEROFF: u64 = 1;
 /// () Linux asks for a restart.
 pub const ROOT_REBOOT: u64 = 2;
@@ -289,6 +304,9 @@ pub const ROOT_PORT: u64 = 10;
 /// (bus << 16 | device << 11 | function << 8 | offset, access as for [`MACHINE_PORT`], value) Reads or writes PCI's
 /// configuration space on a machine without ECAM. Answered like [`ROOT_PORT`].
 pub const ROOT_CONFIGURATION: u64 = 11;
+/// (i, global system interrupt, IRQ_* flags) Puts an IrqHandler for this pin into the slot LINUX_CAP_PIN + i. Answered like
+/// [`ROOT_PORT`].
+pub const ROOT_PIN: u64 = 12;
 
 /// Label of the message that reports a fault to the thread's fault endpoint. Its words are trapno,
 /// error, address, rip, rsp.

@@ -1,4 +1,4 @@
-//! The root task's plan for a machine: the memory, NUMA nodes, PCI windows and interrupts that Linux gets, and the
+//! The root task's plan for a machine: the memory, NUMA nodes, windows and interrupts that Linux gets, and the
 //! settings of its processor.
 //!
 //! Principles:
@@ -9,8 +9,6 @@
 #![cfg_attr(not(test), no_std)]
 #![forbid(unsafe_code)]
 
-pub mod bars;
-pub mod bridges;
 pub mod clock;
 pub mod defences;
 pub mod errata;
@@ -20,19 +18,16 @@ pub mod mcfg;
 pub mod memory;
 pub mod numa;
 pub mod options;
-pub mod pci;
 pub mod processor;
 #[cfg(test)]
 mod samples;
 pub mod screen;
 pub mod span;
 pub mod vmlinux;
+pub mod windows;
 
-use core::ops::Range;
+use abi::{Ecam, MAX_ECAMS, MAX_MSI, MSI_VECTORS, Window};
 
-use abi::{MAX_MSI, MAX_ROOT_BUSES, MSI_VECTORS, RootBus, Window};
-
-use crate::bridges::Bridge;
 use crate::iommu::{Units, Unusable};
 use crate::options::{Options, Reason};
 
@@ -42,16 +37,16 @@ pub struct Machine<'a> {
     pub cores: &'a [u32],
     /// As the Untypeds of `abi::RootBoot`: the free memory, largest first.
     pub free: &'a [Window],
-    pub ram_end: [u64; 2],
+    /// Bits of a machine address, without those that choose a key of encryption.
+    pub address_bits: u32,
+    /// All RAM, in whole pages.
+    pub ram: &'a [Window],
     pub ioapics: &'a [u32],
-    pub has_tpm: bool,
     pub srat: &'a [u8],
     pub slit: &'a [u8],
     pub mcfg: &'a [u8],
     pub dmar: &'a [u8],
     pub ivrs: &'a [u8],
-    /// The host bridges that [`bridges::declared`] has found in the DSDT.
-    pub bridges: &'a [Bridge],
     /// Bytes that Linux needs in one piece at its start.
     pub image_bytes: u64,
 }
@@ -59,14 +54,14 @@ pub struct Machine<'a> {
 pub struct Plan {
     pub numa: numa::Numa,
     pub memory: memory::Layout,
-    pub pci: pci::Windows,
-    pub root_buses: heapless::Vec<RootBus, MAX_ROOT_BUSES>,
+    pub ecams: heapless::Vec<Ecam, MAX_ECAMS>,
+    pub windows: windows::Windows,
     pub units: Result<Units, Unusable>,
     pub msi_count: u64,
 }
 
 impl Plan {
-    pub fn make(machine: &Machine, options: &Options, scan: &mut pci::Scan) -> Result<Self, Reason> {
+    pub fn make(machine: &Machine, options: &Options) -> Result<Self, Reason> {
         let units = Units::read(machine.dmar, machine.ivrs);
         let numa = numa::Numa::read(machine.srat, machine.slit, machine.cores, machine.free);
         let needs = memory::Needs {
@@ -78,25 +73,24 @@ impl Plan {
         };
         let memory = memory::Layout::make(machine.free, &numa, &needs)?;
 
-        let mut holes: heapless::Vec<Range<u64>, { iommu::MAX_UNITS + abi::MAX_IOAPICS }> =
-            units.iter().flat_map(Units::registers).collect();
-        let pages = machine.ioapics.iter().take(abi::MAX_IOAPICS).map(|&address| u64::from(address) & !4095);
-        holes.extend(pages.map(|page| page..page + 4096));
-        let pci = pci::Windows::make(machine.mcfg, machine.ram_end, &holes, machine.has_tpm, scan);
-        let by_units = units.iter().flat_map(|_| iommu::dmar::bridges(machine.dmar));
-        let root_buses = bridges::nodes(&numa, machine.bridges.iter().copied().chain(by_units));
+        let windows = windows::beside(
+            1 << machine.address_bits,
+            machine.ram,
+            machine.ioapics,
+            units.iter().flat_map(Units::registers),
+        );
+        let ecams = mcfg::pieces(machine.mcfg);
         // Eight for each core. The last turn of the vectors stays for the IOMMUs' own interrupt.
         let msi_count = (8 * machine.cores.len()).next_multiple_of(MSI_VECTORS).min(MAX_MSI - MSI_VECTORS) as u64;
         log::info!(
             "the machine has {} CPUs, {} NUMA nodes, {} IOMMUs and {} ranges of PCI buses; Linux gets {msi_count} message \
-             interrupts, and the nodes of {} root buses",
+             interrupts",
             machine.cores.len(),
             numa.nodes(),
             units.iter().flat_map(Units::registers).count(),
-            pci.ecams.len(),
-            root_buses.len()
+            ecams.len()
         );
-        Ok(Self { numa, memory, pci, root_buses, units, msi_count })
+        Ok(Self { numa, memory, ecams, windows, units, msi_count })
     }
 }
 

@@ -1,9 +1,29 @@
 //! Reads ACPI's MCFG, which lists the configuration space of PCI Express (PCI Firmware 3.3, 4.1.2).
 
-use abi::Ecam;
+use core::ops::Range;
+
+use abi::{Ecam, MAX_ECAMS};
 use kcore::bytes::u64_at;
 
-/// All pieces of configuration space with plausible values.
+/// The configuration space of a machine without ECAM, which the root task reaches by the chipset's ports.
+const BY_PORTS: Ecam = Ecam { address: 0, bytes: 256 << 20, segment: 0, first_bus: 0 };
+
+/// The pieces of configuration space that Linux is told of.
+pub fn pieces(mcfg: &[u8]) -> heapless::Vec<Ecam, MAX_ECAMS> {
+    let mut all = ecams(mcfg);
+    let pieces: heapless::Vec<_, MAX_ECAMS> = all.by_ref().take(MAX_ECAMS).collect();
+    if let Some(Ecam { segment, first_bus, .. }) = all.next() {
+        log::warn!("Linux does not get PCI from bus {segment:04x}:{first_bus:02x} on: there are too many ranges");
+    }
+    if pieces.is_empty() { [BY_PORTS].into_iter().collect() } else { pieces }
+}
+
+/// The memory of a piece. `None`: only ports reach it.
+pub fn span(ecam: &Ecam) -> Option<Range<u64>> {
+    (ecam.address != 0).then(|| ecam.address..ecam.address + ecam.bytes)
+}
+
+/// All pieces with plausible values.
 pub fn ecams(mcfg: &[u8]) -> impl Iterator<Item = Ecam> {
     let entries = (44..).step_by(16).zip(mcfg.get(44..).unwrap_or(&[]).chunks(16));
     entries.filter_map(|(at, entry)| {
@@ -41,7 +61,7 @@ mod tests {
         let found: Vec<_> = ecams(&mcfg(&[(0xb000_0000, 0, 0, 127), (0xb000_0000, 1, 128, 255)])).collect();
         let piece = |address, segment, first_bus| Ecam { address, bytes: 128 << 20, segment, first_bus };
         assert_eq!(found, [piece(0xb000_0000, 0, 0), piece(0xb800_0000, 1, 128)]);
-        assert_eq!(ecams(&[]).count(), 0);
+        assert_eq!(pieces(&[])[..], [BY_PORTS]);
     }
 
     #[test]

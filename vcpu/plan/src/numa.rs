@@ -93,7 +93,12 @@ impl Numa {
         self.domains.len()
     }
 
-    pub fn node_of_domain(&self, domain: u32) -> Option<u8> {
+    /// The proximity domain of each node.
+    pub fn domains(&self) -> &[u32] {
+        &self.domains
+    }
+
+    fn node_of_domain(&self, domain: u32) -> Option<u8> {
         self.domains.binary_search(&domain).ok().map(|node| node as u8)
     }
 

@@ -1,7 +1,7 @@
 //! Prepares each core before Linux starts: the workarounds for errata, the defences against speculation, write-combining
 //! and the clock. A register can be set only on its own core, so a thread visits each core in turn.
 
-use core::arch::x86_64::_rdtsc;
+use core::arch::x86_64::{__cpuid, _rdtsc};
 
 use abi::{MAP_READ, MAP_WRITE, RootBoot};
 use plan::clock::{self, Clock, Registers};
@@ -68,6 +68,17 @@ fn identify(boot: &RootBoot) -> Processor {
     } else {
         processor
     }
+}
+
+/// The bits of a machine address. Where the firmware has switched the encryption of memory on, the upper ones choose a key,
+/// and so lead to RAM again (AMD's APM, vol. 2, 7.10.1; Intel's specification 336907, 4.1.3).
+pub fn address_bits() -> u32 {
+    const SYSCFG: u32 = 0xc001_0010;
+    const TME_ACTIVATE: u32 = 0x982;
+    let with_bit = |register, bit: u32| ThisCore::default().read(register).filter(|value| value >> bit & 1 == 1);
+    let of_amd = with_bit(SYSCFG, 23).map(|_| __cpuid(0x8000_001f).ebx >> 6 & 63);
+    let of_intel = || with_bit(TME_ACTIVATE, 1).map(|value| (value >> 32) as u32 & 15);
+    (__cpuid(0x8000_0008).eax & 0xff).saturating_sub(of_amd.or_else(of_intel).unwrap_or(0)).min(52)
 }
 
 /// Prepares all cores, or refuses a processor that needs the administrator's consent.

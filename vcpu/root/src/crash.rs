@@ -44,7 +44,7 @@ fn take_over(
     spare: Memory,
 ) -> Result<Watched, Reason> {
     save_registers(boot, crashed);
-    plan.pci.ecams.iter().try_for_each(pci::stop_devices)?;
+    plan.ecams.iter().try_for_each(pci::stop_devices)?;
     let blocked = crashed.confined.block()?;
     take_back(&blocked);
     let what = "the memory of the Linux that crashed";
@@ -53,7 +53,7 @@ fn take_over(
     }
     let words = format_args!("watchdog.open_timeout=300 init=/usr/local/sbin/tacet-dump");
     let alone = RootBoot { cores: 1, ..*boot };
-    let saver = linux::start(&alone, plan, &options.after_crash(words)?, start, spare, crashed.ports, Some(blocked))?;
+    let saver = linux::start(&alone, plan, &options.after_crash(words)?, start, spare, Some(blocked))?;
     // The new Linux runs only when this thread waits, so this mapping is made in time.
     crashed.memory.map(what, slots::CRASHED_MEMORY, slots::LINUX_TASK, abi::LINUX_CRASHED, MAP_READ)?;
     Ok(saver)

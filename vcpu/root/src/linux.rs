@@ -17,10 +17,9 @@ use plan::{Plan, screen};
 use crate::cores::Prepared;
 use crate::iommu::{Blocked, Confined, confine};
 use crate::memory::Memory;
-use crate::ports::Ports;
 use crate::slots::{self, give, must, name, retype};
 use crate::watchdog::Watchdog;
-use crate::{acpi, pci, pins, rtc};
+use crate::{pci, rtc};
 
 /// Address at which the root task maps the first piece of Linux's memory. It is above all other mappings, since the
 /// piece can have any size.
@@ -44,7 +43,6 @@ pub struct Watched {
     pub watchdog: Watchdog,
     /// Address of the vCPUs' pages in the root task.
     pub vcpus: u64,
-    pub ports: Ports,
 }
 
 /// Layout of Linux's memory at its start, as offsets.
@@ -105,7 +103,6 @@ pub fn start(
     options: &Options,
     &Start { ref cores, base }: &Start,
     memory: Memory,
-    mut ports: Ports,
     before: Option<Blocked>,
 ) -> Result<Watched, Reason> {
     let (vmlinux, initrd) = files(boot)?;
@@ -143,23 +140,18 @@ pub fn start(
     // SAFETY: zeroed pages of Linux's memory; all-zero is a valid LinuxBoot.
     let page = unsafe { &mut *((VIEW + layout.boot) as *mut LinuxBoot) };
     give_capabilities(boot, plan)?;
-    pci::give_windows(&plan.pci, &mut page.windows)?;
+    pci::give_windows(&plan.windows, &mut page.windows)?;
     if before.is_some() {
         list_memory(plan, &Memory::of(plan, Use::Linux), &mut page.crashed);
     }
     let confined = confine(boot, plan, options.iommu, &memory, before);
-    pins::give_all(confined.numbers_pins());
-    let button = acpi::power_button(boot)?;
-    if let Some(port) = button {
-        ports.allow(port..port + 4);
-    }
     describe(boot, plan, &layout, &memory, page);
     (page.thunk_calls_offset, page.thunk_calls) = (layout.free, places.thunk_calls.len() as u64 / 4);
     (page.service, page.defences, page.clock_khz) = (options.service, cores.defences.chosen, cores.clock_khz);
     let mut flaws = heapless::String::<{ abi::FLAWS_BYTES - 1 }>::new();
     write!(flaws, "{}", cores.defences).expect("room for the states of all flaws");
     page.flaws[..flaws.len()].copy_from_slice(flaws.as_bytes());
-    page.cmdline = command_line(boot, options, &confined, button)?;
+    page.cmdline = command_line(boot, options, &confined)?;
     let mut watchdog = Watchdog::new(boot);
     watchdog.wait(options.watchdog);
     start_vcpus(boot, &layout, base, entry)?;
@@ -171,7 +163,6 @@ pub fn start(
         confined,
         watchdog,
         vcpus: VIEW + layout.vcpus,
-        ports,
     })
 }
 
@@ -271,35 +262,26 @@ fn describe(boot: &RootBoot, plan: &Plan, layout: &Layout, memory: &Memory, page
     page.cores = boot.cores;
     page.apic_id = boot.apic_id;
     page.nodes = plan.numa.nodes() as u64;
+    page.domain_of_node[..plan.numa.nodes()].copy_from_slice(plan.numa.domains());
     page.node_of_core.iter_mut().zip(plan.numa.nodes_of_cores()).for_each(|(place, node)| *place = node);
     list_memory(plan, memory, &mut page.node_memory);
     page.distance.copy_from_slice(plan.numa.distance.as_flattened());
     page.vcpu_offset = layout.vcpus;
     page.message_offset = layout.messages;
-    page.ecams[..plan.pci.ecams.len()].copy_from_slice(&plan.pci.ecams);
-    page.root_bus_count = plan.root_buses.len() as u64;
-    page.root_buses[..plan.root_buses.len()].copy_from_slice(&plan.root_buses);
+    page.ecams[..plan.ecams.len()].copy_from_slice(&plan.ecams);
+    page.rsdp = boot.rsdp;
     page.msi_count = plan.msi_count;
     page.microcode = boot.microcode;
     page.xcr0 = boot.xcr0;
     page.xsave_bytes = boot.xsave_bytes;
 }
 
-fn command_line(
-    boot: &RootBoot,
-    options: &Options,
-    confined: &Confined,
-    power_button: Option<u16>,
-) -> Result<[u8; 1024], Reason> {
+fn command_line(boot: &RootBoot, options: &Options, confined: &Confined) -> Result<[u8; 1024], Reason> {
     let mut words = heapless::String::<256>::new();
     let written = write!(words, "{}{}", confined, screen::Words(&boot.screen));
     let written = written.and_then(|()| match options.watchdog {
         0 => Ok(()),
         seconds => write!(words, "mk.watchdog={seconds} "),
-    });
-    let written = written.and_then(|()| match power_button {
-        None => Ok(()),
-        Some(port) => write!(words, "mk.power_button={port:#x} "),
     });
     written.expect("room for the root task's words");
     options.command_line(&words)

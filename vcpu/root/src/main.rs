@@ -1,7 +1,7 @@
 //! The root task: takes the boot archive, gives Linux its memory, vCPUs and devices, starts it, and watches it.
 //!
 //! Principles:
-//! 1. Linux gets only the things that its boot information lists: its memory, the PCI windows, its
+//! 1. Linux gets only the things that its boot information lists: its memory, the windows, its
 //!    interrupts, and the Cpu capabilities.
 //! 2. When Linux ends, the run ends, with a status that tells how. After a crash, Linux's memory is
 //!    saved first.
@@ -28,8 +28,6 @@ mod pins;
 #[cfg(any(target_os = "none", test))]
 mod ports;
 #[cfg(any(target_os = "none", test))]
-mod power;
-#[cfg(any(target_os = "none", test))]
 mod rtc;
 #[cfg(target_os = "none")]
 mod slots;
@@ -43,8 +41,7 @@ mod program {
     use plan::Plan;
     use plan::options::{self, Options, Reason};
 
-    use crate::ports::Ports;
-    use crate::{acpi, cores, crash, iommu, linux, memory, pci, watchdog};
+    use crate::{acpi, cores, crash, iommu, linux, memory, pci, pins, ports, watchdog};
 
     /// How a run ends; QEMU exits with status * 2 + 1.
     const STATUS_OFF: u64 = 0;
@@ -68,43 +65,35 @@ mod program {
     fn run(boot: &RootBoot) -> Result<core::convert::Infallible, Reason> {
         let options = options::parse(&boot.cmdline, boot.cores)?;
         let start = linux::Start { cores: cores::prepare(boot, &options)?, base: linux::choose_base(boot, &options) };
-        let mut ports = Ports::new();
-        let plan = make_plan(boot, &options, &mut ports)?;
-        let linux = linux::start(boot, &plan, &options, &start, memory::take(&plan)?, ports, None)?;
+        let plan = make_plan(boot, &options)?;
+        let linux = linux::start(boot, &plan, &options, &start, memory::take(&plan)?, None)?;
         watch(boot, &plan, &options, &start, linux)
     }
 
-    /// Reads the machine. `ports` gets the I/O ports that the firmware gave to devices.
-    fn make_plan(boot: &RootBoot, options: &Options, ports: &mut Ports) -> Result<Plan, Reason> {
-        let [srat, slit, fadt, mcfg, dmar, ivrs] = acpi::tables(boot);
-        let bridges: heapless::Vec<_, { abi::MAX_ROOT_BUSES }> =
-            plan::bridges::declared(acpi::dsdt(fadt)).take(abi::MAX_ROOT_BUSES).collect();
+    fn make_plan(boot: &RootBoot, options: &Options) -> Result<Plan, Reason> {
+        let [srat, slit, mcfg, dmar, ivrs] = acpi::tables(boot);
         let machine = plan::Machine {
             cores: &boot.apic_id[..boot.cores as usize],
             free: &boot.untyped[..boot.untyped_count as usize],
-            ram_end: boot.ram_end,
+            address_bits: cores::address_bits(),
+            ram: &boot.ram,
             ioapics: boot.ioapics.split(|&address| address == 0).next().unwrap_or_default(),
-            has_tpm: pci::has_tpm(),
             srat,
             slit,
             mcfg,
             dmar,
             ivrs,
-            bridges: &bridges,
             image_bytes: linux::image_bytes(boot),
         };
-        Plan::make(&machine, options, &mut |ecam, each| {
-            pci::functions(ecam, |read| {
-                each(read);
-                ports.allow_bars(read);
-            })
-        })
+        Plan::make(&machine, options)
     }
 
-    /// Ends the run, and switches a real machine off.
-    fn switch_off(boot: &RootBoot) -> ! {
-        let [first, second, third] = acpi::off(boot);
-        let _ = rt::invoke(abi::ROOT_CAP_MACHINE, abi::MACHINE_EXIT, &[STATUS_OFF, first, second, third]);
+    /// Ends the run, and switches a real machine off by the port writes that Linux has named.
+    fn switch_off(writes: u64) -> ! {
+        let is_permitted = |write: u64| write as u32 == 0 || ports::permits(write & 0xffff, 3);
+        if is_permitted(writes) && is_permitted(writes >> 32) {
+            let _ = rt::invoke(abi::ROOT_CAP_MACHINE, abi::MACHINE_EXIT, &[STATUS_OFF, writes]);
+        }
         rt::exit(STATUS_OFF)
     }
 
@@ -124,7 +113,7 @@ mod program {
             let status = match message.label() {
                 abi::ROOT_POWEROFF => {
                     log::info!("Linux has shut down");
-                    switch_off(boot)
+                    switch_off(a)
                 }
                 abi::ROOT_REBOOT => {
                     log::info!("Linux asks for a reboot");
@@ -149,20 +138,15 @@ mod program {
                     answer = Some(0);
                     continue;
                 }
-                label @ abi::ROOT_DMA_LEND..=abi::ROOT_DMA_INTERRUPT => {
-                    let served = match &mut linux.confined.lending {
-                        Some(lending) => lending.serve(boot, label, message.words),
-                        None => Err(abi::Error::BadMethod),
+                label @ abi::ROOT_DMA_LEND..=abi::ROOT_PIN => {
+                    let served = match (label, &mut linux.confined.lending) {
+                        (abi::ROOT_PORT, _) => ports::serve(message.words),
+                        (abi::ROOT_CONFIGURATION, _) => pci::serve(&plan.ecams, message.words),
+                        (abi::ROOT_PIN, _) => pins::serve(boot, &mut linux.confined, message.words),
+                        (_, Some(lending)) => lending.serve(boot, label, message.words).map(|()| 0),
+                        (_, None) => Err(abi::Error::BadMethod),
                     };
-                    answer = Some(served.map_or_else(abi::Error::status, |()| 0) as u64);
-                    continue;
-                }
-                abi::ROOT_PORT => {
-                    answer = Some(linux.ports.serve(message.words).unwrap_or_else(|error| error.status() as u64));
-                    continue;
-                }
-                abi::ROOT_CONFIGURATION => {
-                    answer = Some(pci::serve(&plan.pci, message.words).unwrap_or_else(|error| error.status() as u64));
+                    answer = Some(served.unwrap_or_else(|error| error.status() as u64));
                     continue;
                 }
                 watchdog::EXPIRED if linux.watchdog.has_expired() => {

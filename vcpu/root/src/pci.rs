@@ -4,56 +4,42 @@ use core::arch::asm;
 use core::ops::Range;
 
 use abi::{Ecam, Error, MAP_READ, MAP_WRITE, RIGHT_ALL, Window};
+use plan::mcfg::span;
 use plan::options::Reason;
-use plan::pci::{Windows, span};
 
 use crate::slots::{self, give, must};
 
 /// Address at which the root task maps configuration space to read it.
 const LOOK: u64 = 0x20_0000_0000;
 
-/// Gives Linux the plan's configuration space and windows, and lists the windows that it has got in `got`.
-pub fn give_windows(windows: &Windows, got: &mut [Window]) -> Result<(), Reason> {
-    for (piece, ecam) in (0..).zip(&windows.ecams) {
-        let Some(span) = span(ecam) else { continue };
-        device("PCI configuration space", span, slots::ECAM + piece)?;
-        give(slots::ECAM + piece, abi::LINUX_CAP_ECAM + piece, RIGHT_ALL, 0)?;
-    }
+/// Gives Linux the plan's windows, and lists those that it has got in `got`.
+pub fn give_windows(windows: &[Range<u64>], got: &mut [Window]) -> Result<(), Reason> {
     let mut count = 0;
-    for span in &windows.memory {
-        if let Err(reason) = device("PCI memory", span.clone(), slots::WINDOWS + count) {
-            log::warn!("Linux does not get the PCI memory {span:#x?}: {reason}");
+    for span in windows {
+        if let Err(reason) = device("the memory of devices", span.clone(), slots::WINDOWS + count) {
+            log::warn!("Linux does not get the devices at {span:#x?}: {reason}");
             continue;
         }
         give(slots::WINDOWS + count, abi::LINUX_CAP_WINDOW + count, RIGHT_ALL, 0)?;
-        got[count as usize] = Window { address: span.start, bytes: span.end - span.start };
+        got[count as usize] = span.clone().into();
         count += 1;
     }
     Ok(())
 }
 
-/// Whether there is a TPM with the registers that Linux's driver knows (PC Client Platform TPM Profile 1.05, 6.4 and 6.5).
-pub fn has_tpm() -> bool {
-    const INTERFACE: u64 = 0x30;
-    const MAKER: u64 = 0xf00;
-    let registers = abi::TPM_ADDRESS..abi::TPM_ADDRESS + abi::TPM_BYTES;
-    look("looking for a TPM", registers, |tpm| tpm.read(MAKER) != u32::MAX && tpm.read(INTERFACE) & 15 != 1)
-        .unwrap_or(false)
-}
-
-/// The way to a device's registers.
+/// The way to configuration space.
 #[derive(Clone, Copy)]
 enum Registers {
-    /// They are mapped at [`LOOK`].
+    /// It is mapped at [`LOOK`].
     Mapped,
-    /// They are all of configuration space, in the layout of ECAM, and the chipset's ports reach them.
+    /// The chipset's ports reach it. Offsets have the layout of ECAM.
     ByPorts,
 }
 
 impl Registers {
     fn read(self, offset: u64) -> u32 {
         match self {
-            // SAFETY: `look` has mapped the registers, and its callers stay inside them.
+            // SAFETY: `configure` has mapped the registers, and its callers stay inside them.
             Self::Mapped => unsafe { load(LOOK + offset) },
             Self::ByPorts => by_ports(offset >> 12 << 8 | offset & 0xff, 4, 0).map_or(u32::MAX, |value| value as u32),
         }
@@ -68,23 +54,19 @@ impl Registers {
     }
 }
 
-/// Calls `work` while the registers in this memory are mapped.
-fn look<T>(what: &'static str, span: Range<u64>, work: impl FnOnce(Registers) -> T) -> Result<T, Reason> {
-    let bytes = span.end - span.start;
+/// Calls `work` with the way to a piece of configuration space.
+fn configure(ecam: &Ecam, work: impl FnOnce(Registers)) -> Result<(), Reason> {
+    let Some(span) = span(ecam) else {
+        work(Registers::ByPorts);
+        return Ok(());
+    };
+    let (what, bytes) = ("PCI configuration space", ecam.bytes);
     device(what, span, slots::TRIAL)?;
     let mapped = must(what, abi::ROOT_CAP_TASK, abi::TASK_MAP, &[slots::TRIAL, 0, LOOK, bytes, MAP_READ | MAP_WRITE]);
     let result = mapped.map(|_| work(Registers::Mapped));
     must(what, abi::ROOT_CAP_TASK, abi::TASK_UNMAP, &[LOOK, bytes])?;
     must(what, abi::ROOT_CAP_CSPACE, abi::CSPACE_DELETE, &[slots::TRIAL])?;
     result
-}
-
-/// Calls `work` with the way to a piece of configuration space.
-fn configure<T>(ecam: &Ecam, work: impl FnOnce(Registers) -> T) -> Result<T, Reason> {
-    match span(ecam) {
-        Some(span) => look("PCI configuration space", span, work),
-        None => Ok(work(Registers::ByPorts)),
-    }
 }
 
 /// Accesses configuration space by the chipset's two ports (PCI Local Bus 3.0, 3.2.2.3.2). The arguments are those of
@@ -98,8 +80,8 @@ fn by_ports(place: u64, access: u64, value: u64) -> Result<u64, Error> {
 }
 
 /// Serves a ROOT_CONFIGURATION message of Linux.
-pub fn serve(windows: &Windows, [place, access, value, _]: [u64; 4]) -> Result<u64, Error> {
-    if windows.ecams.iter().any(|ecam| span(ecam).is_some()) {
+pub fn serve(ecams: &[Ecam], [place, access, value, _]: [u64; 4]) -> Result<u64, Error> {
+    if ecams.iter().any(|ecam| span(ecam).is_some()) {
         return Err(Error::BadMethod);
     }
     // An access that is not aligned would reach the ports behind these.
@@ -154,19 +136,6 @@ pub fn enable_message(ecams: &[Ecam], segment: u16, function: u16, [address, dat
             write(place + 8, (address >> 32) as u32);
             write(after, data as u32);
             write(place, control & !(7 << 20) | 1 << 16);
-        }
-    })
-}
-
-/// Calls `each` for all functions in a piece of configuration space. Its argument reads the
-/// function's registers.
-pub fn functions(ecam: &Ecam, mut each: impl FnMut(&dyn Fn(u64) -> u32)) -> Result<(), Reason> {
-    configure(ecam, |space| {
-        for device in (0..ecam.bytes).step_by(8 << 12).filter(|&device| space.read(device) != u32::MAX) {
-            let functions = if space.read(device + 0xc) >> 23 & 1 == 1 { 8 } else { 1 };
-            for function in (0..functions).map(|number| device + (number << 12)) {
-                each(&|register| space.read(function + register));
-            }
         }
     })
 }

@@ -1,44 +1,22 @@
-//! Interrupts of PCI devices without MSI. Only AML tells which input of an interrupt controller a
-//! device's pin is wired to. But for systems that do not read AML, the chipset leads all pins to
-//! eight inputs of the first IOAPIC. So Linux gets these eight, and asks its devices which one
-//! interrupted.
+//! The pins of the IOAPICs. Only AML tells which pin a device is wired to, so Linux asks for each one that it needs.
 
-use abi::{PINS, RIGHT_ALL};
-use plan::options::Reason;
+use abi::{Error, IRQ_LEVEL, IRQ_LOW, MAX_MSI, PINS, RIGHT_ALL, RootBoot};
+use rt::invoke;
 
-use crate::slots::{self, give, must};
+use crate::iommu::Confined;
+use crate::slots;
 
-/// Global system interrupt of the first of these inputs.
-const FIRST: u64 = 16;
-/// IRQ_LEVEL and IRQ_LOW.
-const LEVEL_LOW: u64 = 3;
-
-/// Makes the handlers. `number` gives the number by which an IOMMU that checks interrupts knows
-/// each pin.
-pub fn make(number: Option<&dyn Fn(u64) -> u64>) -> Result<(), Reason> {
-    for pin in 0..PINS {
-        // VT-d specification, revision 4.1, 5.1.5.1
-        let entry = number.map_or(0, |number| number(pin) << 17 | 1 << 16);
-        let words = [FIRST + pin, 0, slots::PINS + pin, entry << 32 | LEVEL_LOW];
-        must("an interrupt pin", abi::ROOT_CAP_MACHINE, abi::MACHINE_GSI, &words)?;
+/// Serves a ROOT_PIN message of Linux.
+pub fn serve(boot: &RootBoot, confined: &mut Confined, [index, gsi, flags, _]: [u64; 4]) -> Result<u64, Error> {
+    if index >= PINS || flags & !(IRQ_LEVEL | IRQ_LOW) != 0 {
+        return Err(Error::BadArgument);
     }
-    Ok(())
-}
-
-/// Gives Linux the pins' handlers. They exist already if the IOMMU `has_numbers` for them.
-pub fn give_all(has_numbers: bool) {
-    let made = if has_numbers { Ok(()) } else { make_plain() };
-    let given = made
-        .and_then(|()| (0..PINS).try_for_each(|pin| give(slots::PINS + pin, abi::LINUX_CAP_PIN + pin, RIGHT_ALL, 0)));
-    if let Err(reason) = given {
-        log::warn!("PCI devices without MSI do not work: {reason}");
+    // In the table of an IOMMU the pins' numbers follow those of the messages (VT-d, revision 4.1, 5.1.5.1).
+    let (slot, number, checker) = (slots::PINS + index, MAX_MSI as u64 + index, confined.checker_of_pins());
+    let entry = if checker.is_some() { number << 17 | 1 << 16 } else { 0 };
+    invoke(abi::ROOT_CAP_MACHINE, abi::MACHINE_GSI, &[gsi, 0, slot, entry << 32 | flags])?;
+    if let Some(checker) = checker {
+        checker.give_pin(number, slot, boot.apic_id[0], flags & IRQ_LEVEL != 0)?;
     }
-}
-
-fn make_plain() -> Result<(), Reason> {
-    // A failed setup of the IOMMU may have left some handlers.
-    for pin in 0..PINS {
-        let _ = rt::invoke(abi::ROOT_CAP_CSPACE, abi::CSPACE_DELETE, &[slots::PINS + pin]);
-    }
-    make(None)
+    invoke(slots::LINUX_CSPACE, abi::CSPACE_PUT, &[slot, abi::LINUX_CAP_PIN + index, RIGHT_ALL, 0]).map(|_| 0)
 }

@@ -11,7 +11,7 @@ pub const LINUX_CSPACE: u64 = abi::ROOT_CAP_FREE + 2;
 pub const LINUX_UNTYPED: u64 = abi::ROOT_CAP_FREE + 3;
 pub const ENDPOINT: u64 = abi::ROOT_CAP_FREE + 4;
 pub const REPLY: u64 = abi::ROOT_CAP_FREE + 5;
-/// Eight for ACPI's tables.
+/// Five for ACPI's tables.
 pub const ACPI: u64 = abi::ROOT_CAP_FREE + 8;
 /// For the IOMMU: its tables, the objects for its interrupt, a slot for trials, and from [`UNITS`]
 /// on the units' registers.
@@ -38,11 +38,10 @@ pub const JOINED: u64 = abi::ROOT_CAP_FREE + 30;
 /// The IOMMU's tables from before a crash, until new ones are in use.
 pub const OLD_TABLES: u64 = abi::ROOT_CAP_FREE + 31;
 pub const UNITS: u64 = abi::ROOT_CAP_FREE + 64;
-/// Windows of PCI memory, and pieces of PCI's configuration space.
+/// Linux's windows.
 pub const WINDOWS: u64 = UNITS + plan::iommu::MAX_UNITS as u64;
-pub const ECAM: u64 = WINDOWS + abi::MAX_WINDOWS as u64;
-/// The interrupts of PCI devices: pins and messages.
-pub const PINS: u64 = ECAM + abi::MAX_ECAMS as u64;
+/// The interrupts of devices: pins and messages.
+pub const PINS: u64 = WINDOWS + abi::MAX_WINDOWS as u64;
 pub const MSI: u64 = PINS + abi::PINS;
 /// The vCPU of each core.
 pub const VCPU: u64 = MSI + abi::MAX_MSI as u64;

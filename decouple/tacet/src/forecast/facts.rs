@@ -30,8 +30,9 @@ pub struct Facts {
     /// The usable ranges of the firmware's memory map.
     pub ram: Vec<Range<u64>>,
     pub tables: BTreeMap<String, Vec<u8>>,
-    /// Segment, bus and proximity domain of the host bridges that the DSDT declares.
-    pub bridges: Vec<(u16, u8, u32)>,
+    /// Whether Hyper-V's VMBus has devices.
+    #[serde(default)]
+    pub has_vmbus: bool,
     pub functions: Vec<Function>,
 }
 
@@ -56,12 +57,6 @@ impl Function {
             header: std::array::from_fn(|index| u32::from_le_bytes(header.as_chunks().0[index])),
             driver: fs::read_link(folder.join("driver")).ok().map(|driver| name(&driver)),
         })
-    }
-
-    pub fn is_in(&self, ecam: &abi::Ecam) -> bool {
-        let mut numbers = self.name.split(':').map(|number| u32::from_str_radix(number, 16).ok());
-        let buses = ecam.first_bus..ecam.first_bus + (ecam.bytes >> 20) as u32;
-        numbers.next() == Some(Some(ecam.segment)) && numbers.next().flatten().is_some_and(|bus| buses.contains(&bus))
     }
 }
 
@@ -103,10 +98,7 @@ impl Facts {
     }
 
     pub fn of_this_machine() -> Result<Self> {
-        ensure!(
-            !boot_mode::is_running(),
-            "this machine runs in boot mode already, and has no tables of the firmware to read"
-        );
+        ensure!(!boot_mode::is_running(), "this machine runs in boot mode already");
         let host = probe::host(None);
         let mut facts = Self::read(Path::new("/sys"))?;
         facts.set_processor(with_findings(Processor::here(), &host.processor));
@@ -125,7 +117,6 @@ impl Facts {
             read.unwrap_or(Ok(Vec::new())).with_context(|| format!("cannot read ACPI's table {name}; this needs root"))
         };
         let is_ram = |folder: &&PathBuf| driver::read(folder.join("type")).is_some_and(|kind| kind == "System RAM");
-        let dsdt = table("DSDT")?;
         Ok(Self {
             format: FORMAT.0.into(),
             version: FORMAT.1,
@@ -136,7 +127,7 @@ impl Facts {
                 .map(|folder| ram(folder))
                 .collect::<Result<_>>()?,
             tables: TABLES.into_iter().map(|name| Ok((name.into(), table(name)?))).collect::<Result<_>>()?,
-            bridges: plan::bridges::declared(&dsdt).map(|bridge| (bridge.segment, bridge.bus, bridge.domain)).collect(),
+            has_vmbus: entries(&sys.join("bus/vmbus/devices")).is_ok_and(|devices| !devices.is_empty()),
             functions: entries(&sys.join("bus/pci/devices"))?
                 .iter()
                 .map(|folder| Function::read(folder))

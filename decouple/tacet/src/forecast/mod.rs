@@ -27,12 +27,12 @@ const WORDS: &[u8] = b"tacet.crash=192M";
 const FEATURES: [&str; 3] = ["pdpe1gb", "fsgsbase", "constant_tsc"];
 /// PCI's classes with the drivers that the guest Linux has for them, by their names in sysfs.
 const DRIVERS: [(RangeInclusive<u32>, &str, &str); 3] = [
-    (0x100..=0x1ff, "disk controller", "nvme ahci megaraid_sas mpt3sas smartpqi hpsa virtio-pci"),
+    (0x100..=0x1ff, "disk controller", "nvme ahci ata_piix megaraid_sas mpt3sas mpi3mr smartpqi hpsa virtio-pci"),
     (0xc04..=0xc04, "Fibre Channel adapter", ""),
     (
         0x200..=0x2ff,
         "network card",
-        "e1000 e1000e igb igc ixgbe ixgbevf i40e ice r8169 tg3 bnxt_en mlx4_core mlx5_core ena vmxnet3 virtio-pci",
+        "e1000 e1000e igb igc ixgbe ixgbevf i40e ice r8169 tg3 bnxt_en mlx4_core mlx5_core ena efa gve gvnic vmxnet3 virtio-pci",
     ),
 ];
 
@@ -65,6 +65,11 @@ fn forecast(facts: &Facts) -> Result<Vec<Line>> {
     lines.extend(DRIVERS.into_iter().flat_map(|drivers| without_driver(&facts.functions, drivers)));
     if facts.has_secure_boot {
         lines.push(("warning", "Secure Boot is on: switch it off in the firmware's setup".into()));
+    }
+    if facts.has_vmbus {
+        let text =
+            "Azure and Hyper-V offer disks and cards by VMBus, for which boot mode has no driver: use the module";
+        lines.push(("obstacle", text.into()));
     }
     lines.extend(on_defences(facts));
     let lacking = FEATURES.into_iter().filter(|feature| !facts.flags.split(' ').any(|flag| flag == *feature));
@@ -105,8 +110,7 @@ fn free_memory(facts: &Facts) -> Result<Vec<abi::Window>, String> {
         log::warn!("the memory above {} TiB stays unused", memory_map::END >> 40);
     }
     free.remove(0..LOADED.end);
-    let window = |span: &std::ops::Range<u64>| abi::Window { address: span.start, bytes: span.end - span.start };
-    let mut windows = Vec::from_iter(free.regions().iter().map(window));
+    let mut windows = Vec::from_iter(free.regions().iter().cloned().map(abi::Window::from));
     windows.sort_by_key(|window| std::cmp::Reverse(window.bytes));
     Ok(windows)
 }
@@ -118,29 +122,21 @@ fn planned(facts: &Facts) -> Result<Vec<Line>, String> {
     if platform.cores_left_out > 0 {
         log::warn!("{} CPUs beyond the first {} stay off", platform.cores_left_out, abi::MAX_CORES);
     }
-    let end = |limit| facts.ram.iter().filter(|ram| ram.start < limit).map(|ram| ram.end).max().unwrap_or(0);
-    let bridges = facts.bridges.iter().map(|&(segment, bus, domain)| plan::bridges::Bridge { segment, bus, domain });
     let machine = Machine {
         cores: &platform.cores,
         free: &free_memory(facts)?,
-        ram_end: [1 << 32, u64::MAX].map(end),
+        address_bits: 52,
+        ram: &Vec::from_iter(facts.ram.iter().cloned().map(abi::Window::from)),
         ioapics: &Vec::from_iter(platform.ioapics.iter().map(|ioapic| ioapic.address as u32)),
-        has_tpm: false,
         srat,
         slit,
         mcfg,
         dmar,
         ivrs,
-        bridges: &Vec::from_iter(bridges),
         image_bytes: LINUX_BYTES,
     };
-    let plan = plan::options::parse(WORDS, platform.cores.len() as u64).and_then(|options| {
-        Plan::make(&machine, &options, &mut |ecam, visit| {
-            let inside = facts.functions.iter().filter(|function| function.is_in(ecam));
-            inside.for_each(|function| visit(&|register| function.header[register as usize / 4]));
-            Ok(())
-        })
-    });
+    let plan =
+        plan::options::parse(WORDS, platform.cores.len() as u64).and_then(|options| Plan::make(&machine, &options));
     Ok(summary(facts, &plan.map_err(|reason| reason.to_string())?))
 }
 

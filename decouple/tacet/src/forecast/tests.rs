@@ -65,11 +65,12 @@ fn published_servers_keep_their_nodes_and_95_percent_of_their_memory() {
 #[test]
 fn each_obstacle_is_named() {
     type Change = fn(&mut Facts);
-    let cases: [(Change, &str); 5] = [
+    let cases: [(Change, &str); 6] = [
         (|facts| facts.ram[0].start = 2 << 20, "at 1 MiB"),
         (|facts| facts.ram = vec![0..1 << 19, 1 << 20..96 << 20], "too little memory"),
         (|facts| drop(facts.tables.remove("APIC")), "no MADT"),
         (|facts| drop(facts.tables.remove("FACP")), "no timer"),
+        (|facts| facts.has_vmbus = true, "Azure and Hyper-V"),
         (|facts| facts.flags.clear(), "lacks fsgsbase"),
     ];
     assert_eq!(lines(&small_server(), "obstacle"), "");
@@ -125,6 +126,9 @@ fn the_facts_of_sysfs_are_judged_after_they_were_saved() {
     let from = |name| run(&Forecast { boot_mode: true, save: None, from: Some(sys.path().join(name)) });
     let (report, _) = from("saved").unwrap();
     assert!(report.contains(" of 2048 MiB") && report.contains("driver aacraid of the disk controller"), "{report}");
+    assert!(!Facts::read(sys.path()).unwrap().has_vmbus);
+    write("bus/vmbus/devices/disk", b"");
+    assert!(Facts::read(sys.path()).unwrap().has_vmbus);
     assert!(from("firmware/memmap/0/type").unwrap_err().to_string().contains("no file of tacet check --save"));
 }
 

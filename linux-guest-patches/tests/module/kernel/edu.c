@@ -13,6 +13,8 @@
 #include <linux/module.h>
 #include <linux/pci.h>
 
+/* This register gives the complement of what was written. */
+#define EDU_LIVENESS	0x04
 #define EDU_DMA_FROM	0x80
 #define EDU_DMA_TO	0x88
 #define EDU_DMA_BYTES	0x90
@@ -24,6 +26,10 @@
 static unsigned long address;
 module_param(address, ulong, 0444);
 MODULE_PARM_DESC(address, "Machine address that the device writes to");
+
+static bool peer;
+module_param(peer, bool, 0444);
+MODULE_PARM_DESC(peer, "It writes to a register of a second such device instead");
 
 static unsigned int value;
 module_param(value, uint, 0444);
@@ -80,6 +86,18 @@ static int reach(void __iomem *regs, dma_addr_t words, u64 target)
 	return err;
 }
 
+static int __init find_peer(struct pci_dev *pdev)
+{
+	struct pci_dev *other = pci_get_device(pdev->vendor, pdev->device, pci_dev_get(pdev));
+
+	if (!other)
+		return -ENODEV;
+	address = dma_map_resource(&pdev->dev, pci_resource_start(other, 0) + EDU_LIVENESS,
+				   sizeof(value), DMA_BIDIRECTIONAL, 0);
+	pci_dev_put(other);
+	return dma_mapping_error(&pdev->dev, address) ? -EOPNOTSUPP : 0;
+}
+
 static int __init use(struct pci_dev *pdev, void __iomem *regs)
 {
 	dma_addr_t place;
@@ -87,6 +105,8 @@ static int __init use(struct pci_dev *pdev, void __iomem *regs)
 	int err;
 
 	err = dma_set_mask_and_coherent(&pdev->dev, DMA_BIT_MASK(64));
+	if (!err && peer)
+		err = find_peer(pdev);
 	if (err)
 		return err;
 

@@ -2,15 +2,13 @@
 
 use core::ops::Range;
 
-use kcore::bytes::{u32_at, u64_at};
+use kcore::bytes::u64_at;
 
-use super::table::{END, MAX_RESERVED, MAX_UNITS, PAGE, Unusable, parts, reserve, walk};
-use crate::bridges::Bridge;
+use super::table::{END, MAX_RESERVED, MAX_UNITS, PAGE, Unusable, reserve, walk};
 
 /// Kinds of remapping structures (8.2).
 const UNIT: u16 = 0;
 const RESERVED_MEMORY: u16 = 1;
-const AFFINITY: u16 = 3;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Dmar {
@@ -49,24 +47,6 @@ fn kind(part: &[u8]) -> u16 {
     u16::from_le_bytes([part[0], part[1]])
 }
 
-/// The root buses that a unit's scope names, with the unit's proximity domain (8.3.1 and 8.6). The unit for all other
-/// devices has the first bus.
-pub fn bridges(table: &[u8]) -> impl Iterator<Item = Bridge> {
-    let near = parts(table).filter(|part| kind(part) == AFFINITY);
-    let units = parts(table).filter(|part| kind(part) == UNIT && part.len() >= 16);
-    let with_domains = units.filter_map(move |unit| {
-        Some((unit, u32_at(near.clone().find(|near| u64_at(near, 8) == u64_at(unit, 8))?, 16)?))
-    });
-    with_domains.flat_map(|(unit, domain)| {
-        let mut rest = &unit[16..];
-        let scopes =
-            core::iter::from_fn(move || rest.split_off(..usize::from(*rest.get(1).filter(|&&bytes| bytes >= 6)?)));
-        let buses = scopes.filter(|scope| matches!(scope[0], 1 | 2)).map(|scope| scope[5]);
-        let segment = u16::from_le_bytes([unit[6], unit[7]]);
-        buses.chain((unit[4] & 1 == 1).then_some(0)).map(move |bus| Bridge { segment, bus, domain })
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -98,18 +78,6 @@ mod tests {
         assert!(!read(&table(0, &[unit(0xfed9_0000)])).unwrap().interrupts);
         let wants_xapic = |flags| read(&table(flags, &[unit(0xfed9_0000)])).unwrap().wants_xapic;
         assert_eq!([0, 1, 2, 3, 7].map(wants_xapic), [false, false, false, true, true]);
-    }
-
-    #[test]
-    fn the_buses_of_a_unit_are_on_its_node() {
-        let scopes = [[2, 8, 0, 0, 0, 0x85, 0, 0], [3, 8, 0, 0, 0, 0xf0, 0, 0]].concat();
-        let second = structure(0, &[&[0, 0, 1, 0][..], &0xe380_0000u64.to_le_bytes(), &scopes].concat());
-        let near =
-            |unit: u64, domain: u32| structure(3, &[&[0; 4][..], &unit.to_le_bytes(), &domain.to_le_bytes()].concat());
-        let table =
-            table(1, &[second, unit(0xfed9_0000), unit(0xfed9_1000), near(0xfed9_0000, 0), near(0xe380_0000, 7)]);
-        let expected = [Bridge { segment: 1, bus: 0x85, domain: 7 }, Bridge { segment: 0, bus: 0, domain: 0 }];
-        assert_eq!(Vec::from_iter(bridges(&table)), expected);
     }
 
     /// A truncated table is refused, since the missing part could name a unit.

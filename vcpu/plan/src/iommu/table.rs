@@ -37,7 +37,7 @@ impl fmt::Display for Unusable {
 }
 
 /// The parts of a table, which have kind and length in the same places, up to the first one that cannot be read.
-pub fn parts(table: &[u8]) -> impl Iterator<Item = &[u8]> + Clone {
+fn parts(table: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut rest = table.get(48..).unwrap_or_default();
     core::iter::from_fn(move || {
         let length = u32_at(rest, 0).map(|head| (head >> 16) as usize).filter(|&length| length >= 4)?;

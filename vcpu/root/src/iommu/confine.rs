@@ -46,9 +46,9 @@ impl Confined {
         Ok(Blocked { translates: true })
     }
 
-    /// Whether the unit also has numbers for the interrupts of pins.
-    pub fn numbers_pins(&self) -> bool {
-        self.interrupts && self.maker == Some(Maker::Intel)
+    /// The tables of the units that know the interrupts of pins by numbers.
+    pub fn checker_of_pins(&mut self) -> Option<&mut Lending> {
+        self.lending.as_mut().filter(|_| self.interrupts && self.maker == Some(Maker::Intel))
     }
 }
 
@@ -139,7 +139,7 @@ fn make(boot: &RootBoot, plan: &Plan, units: &Units, linux: &Memory, blocked: bo
     let domains = lend::pages(linux)?;
     let (interrupts, lender) = match units {
         Units::Intel(dmar) => intel::set_up(boot, dmar, &reached, blocked)?,
-        Units::Amd(ivrs) => amd::set_up(boot, ivrs, &reached, &plan.pci.ecams, blocked)?,
+        Units::Amd(ivrs) => amd::set_up(boot, ivrs, &reached, &plan.ecams, blocked)?,
     };
     let (maker, units) = (Some(lender.form.maker), units.registers().count() as u64);
     let lending = Some(Lending::new(lender, units, linux.clone(), domains));

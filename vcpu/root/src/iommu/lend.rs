@@ -183,6 +183,14 @@ impl Lending {
         self.forget()
     }
 
+    /// Lets the pin of this number raise the interrupt of the IrqHandler in `slot`, on the core with this APIC id.
+    pub fn give_pin(&mut self, number: u64, slot: u64, target: u32, is_level: bool) -> Result<(), Error> {
+        let vector = interrupt_vector(slot).map_err(|_| Error::BadArgument)?;
+        let Devices::Intel(devices) = &mut self.lender.devices else { return Err(Error::BadMethod) };
+        devices.give(number as usize, intel::tables::pin(vector, target, self.lender.is_wide, is_level));
+        self.forget()
+    }
+
     /// Blocks all devices from memory. The units keep translating, with tables that allow nothing.
     pub fn block(mut self) -> Result<(), Error> {
         match &mut self.lender.devices {

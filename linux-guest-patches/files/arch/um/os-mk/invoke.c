@@ -7,6 +7,7 @@
 #include <linux/smp.h>
 #include <linux/spinlock.h>
 #include <asm/mk.h>
+#include "os-mk.h"
 
 #define TAG(label, words)	((u64)(label) | (u64)(words) << 32)
 
@@ -138,3 +139,17 @@ void mk_slot_free(int slot)
 	spin_unlock_irqrestore(&slots_lock, flags);
 }
 EXPORT_SYMBOL_GPL(mk_slot_free);
+
+int mk_make_signal(unsigned int cpu, unsigned int bit)
+{
+	int slot = mk_slot_alloc(), err;
+
+	if (slot < 0)
+		return slot;
+	err = mk_invoke(MK_LINUX_CAP_CSPACE, MK_CSPACE_COPY, MK_LINUX_CAP_VCPU + cpu,
+			slot, MK_RIGHT_WRITE, 1ULL << bit);
+	if (!err)
+		return slot;
+	mk_slot_free(slot);
+	return err;
+}

@@ -11,21 +11,12 @@
 #include <asm/mk.h>
 #include "os-mk.h"
 
-/**
- * mk_map_device() - map a part of a device Range
- * @slot: the Range's capability
- * @offset: first byte, page aligned
- * @size: bytes
- * @flags: MK_MAP_COMBINE, or 0
- *
- * Return: the address, or NULL if there are no free addresses or the microkernel refuses.
- */
-void __iomem *mk_map_device(u64 slot, u64 offset, size_t size, u64 flags)
+/* Maps a part of the Range in @slot. @flags: MK_MAP_COMBINE, or 0. */
+static void __iomem *map_device(u64 slot, u64 offset, size_t size, u64 flags)
 {
 	struct vm_struct *area;
 	long err;
 
-	size = PAGE_ALIGN(size);
 	area = __get_vm_area_caller(size, VM_IOREMAP, MK_IOREMAP_START,
 				    MK_IOREMAP_END,
 				    __builtin_return_address(0));
@@ -80,8 +71,8 @@ void mk_close_device_page(void)
 }
 
 /*
- * Maps device memory. @phys is MK_DEVICE_PHYS plus the machine address. Returns NULL if the memory
- * does not lie in a window of PCI devices.
+ * Maps device memory. @phys is MK_DEVICE_PHYS plus the machine address, or that address alone as a
+ * table of the firmware has it. Returns NULL if the memory does not lie in a window.
  */
 static void __iomem *map_window(phys_addr_t phys, size_t size, u64 flags)
 {
@@ -91,9 +82,13 @@ static void __iomem *map_window(phys_addr_t phys, size_t size, u64 flags)
 	if (!size || phys + size < phys)
 		return NULL;
 
+	phys |= MK_DEVICE_PHYS;
 	size = PAGE_ALIGN(size + inside);
 	window = mk_find_window(phys - inside, size, &offset);
-	base = window ? mk_map_device(window, offset, size, flags) : NULL;
+	base = window ? map_device(window, offset, size, flags) : NULL;
+	if (!window)
+		pr_warn_ratelimited("%#llx is not mapped: RAM, an APIC or an IOMMU lies there\n",
+				    phys - MK_DEVICE_PHYS);
 	return base ? base + inside : NULL;
 }
 

@@ -133,4 +133,6 @@ static void run_irq_work(unsigned int bit)
 void __init init_IRQ(void)
 {
 	mk_bit_handler(MK_PENDING_WORK_BIT, run_irq_work);
+	/* ioremap() works by now, and generic code has not yet asked for ACPI. */
+	mk_acpi_init();
 }

@@ -9,9 +9,11 @@
 #include <linux/mm.h>
 #include <linux/nodemask.h>
 #include <linux/numa_memblks.h>
+#include <linux/percpu.h>
 #include <linux/topology.h>
 #include <asm/mk.h>
 #include <asm/numa.h>
+#include <asm/sections.h>
 #include "os-mk.h"
 
 static_assert(MAX_NUMNODES >= MK_MAX_NODES && NR_NODE_MEMBLKS >= MK_MAX_PIECES);
@@ -58,4 +60,28 @@ void __init mk_numa_init(void)
 	}
 	setup_nr_node_ids();
 	cpumask_set_cpu(0, &mk_node_cpus[early_cpu_to_node(0)]);
+}
+
+unsigned long __per_cpu_offset[NR_CPUS] __ro_after_init;
+EXPORT_SYMBOL(__per_cpu_offset);
+
+static int __init cpu_distance(unsigned int from, unsigned int to)
+{
+	return early_cpu_to_node(from) == early_cpu_to_node(to) ? LOCAL_DISTANCE : REMOTE_DISTANCE;
+}
+
+/*
+ * Each CPU's variables lie on its node. Those that come later keep the same distances in vmalloc's
+ * addresses, which therefore must be more than those of the memory.
+ */
+void __init setup_per_cpu_areas(void)
+{
+	bool has_room = mk_boot->memory_end < (VMALLOC_END - VMALLOC_START) / 2;
+	unsigned int cpu;
+
+	if (pcpu_embed_first_chunk(PERCPU_MODULE_RESERVE, PERCPU_DYNAMIC_RESERVE, PAGE_SIZE,
+				   has_room ? cpu_distance : NULL, early_cpu_to_node) < 0)
+		panic("no memory for per-CPU variables");
+	for_each_possible_cpu(cpu)
+		__per_cpu_offset[cpu] = (char *)pcpu_base_addr - __per_cpu_start + pcpu_unit_offsets[cpu];
 }

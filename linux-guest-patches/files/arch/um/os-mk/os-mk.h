@@ -262,19 +262,28 @@ void mk_unmap_kernel(unsigned long start, unsigned long end);
 bool mk_map_kernel_page(unsigned long address, unsigned int need);
 
 /*
- * Finds the window of PCI device memory that contains [@phys, @phys + @size). Returns its
+ * Finds the window that contains [@phys, @phys + @size). Returns its
  * capability, and the offset of @phys in the window; or 0 if no window does.
  */
 u64 mk_find_window(phys_addr_t phys, size_t size, u64 *offset);
-/*
- * Maps one frame of a device for a moment, and returns its address or an ERR_PTR(). Unlike
- * ioremap() this never sleeps. Interrupts are off until the page is closed.
- */
-void *mk_open_device_page(unsigned long pfn);
-void mk_close_device_page(void);
 
-/* First of the MK_PINS bits of `pending` for the interrupt inputs of PCI devices without MSI */
+/* Whether an IOMMU lets devices reach no memory but Linux's */
+extern bool mk_dma_confined;
+
+extern struct pci_ops mk_pci_ops;
+#define mk_for_each_ecam(ecam)	\
+	for (ecam = mk_boot->ecams; ecam < mk_boot->ecams + MK_MAX_ECAMS && ecam->bytes; ecam++)
+
+/* the firmware */
+void mk_acpi_init(void);
+void mk_pins_init(void);
+/* First of the MK_PINS bits of `pending` for pins */
 #define MK_PENDING_PIN_BIT	44
+/* Returns the slot of a new capability that sets @bit in @cpu's `pending`, or a negative errno. */
+int mk_make_signal(unsigned int cpu, unsigned int bit);
+void mk_plan_sleep(void);
+void mk_replan_sleep(unsigned int cpu);
+void mk_sleep_deeply(void);
 
 /* page tables */
 void mk_tables_init(void);
@@ -357,12 +366,6 @@ int mk_debug_set(struct task_struct *task, int nr, unsigned long value);
 void mk_debug_flush(struct task_struct *task);
 void mk_debug_switch(struct task_struct *to);
 int mk_debug_trap(struct pt_regs *regs);
-
-/* Linux's frame number for a machine address. Check it with pfn_valid(). */
-static inline unsigned long mk_pfn_at(u64 address)
-{
-	return PHYS_PFN(address) - PHYS_PFN(mk_boot->dma_base);
-}
 
 #ifdef CONFIG_DECOUPLE
 void decouple_note_lost(void);

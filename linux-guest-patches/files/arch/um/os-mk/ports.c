@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Port I/O. The root task executes it, and decides which ports Linux may use: the ports that the
- * firmware gave to PCI devices, and those of a server's management controller (IPMI). Each access
- * is a call to the root task, so drivers should prefer a device's memory.
+ * Port I/O. The root task executes it, and keeps a few ports back. Each access is a call to the root
+ * task, so drivers should prefer a device's memory.
  */
 #include <linux/export.h>
 #include <linux/io.h>
@@ -20,7 +19,7 @@ static u32 access(unsigned long port, unsigned int how, u32 value)
 
 	if (answer >= 0)
 		return answer;
-	pr_warn_ratelimited("port %#lx was not %s: Linux has those only that the firmware gave to PCI devices, and IPMI's\n",
+	pr_warn_ratelimited("port %#lx was not %s: the root task keeps it\n",
 			    port, how & TO_WRITE ? "written" : "read");
 	return ~0;
 }

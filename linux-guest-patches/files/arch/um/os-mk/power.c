@@ -1,43 +1,43 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The power button. The root task passes the port of ACPI's PM1 registers (ACPI 6.5, 4.8.3.1),
- * which are polled once a second. Their interrupt (SCI) is not used: it also signals events that
- * only AML code can handle.
+ * The power button. Linux's own drivers only tell a daemon of it, and a node runs none. So this
+ * one starts the command of kernel.poweroff_cmd.
  */
+#include <linux/acpi.h>
 #include <linux/init.h>
-#include <linux/io.h>
-#include <linux/moduleparam.h>
 #include <linux/reboot.h>
-#include <linux/workqueue.h>
-#include <asm/mk.h>
+#include <acpi/button.h>
 
-/* The button's bit in the status register (at the port) and in the enable register (port + 2). */
-#define BUTTON	BIT(8)
+/* ACPI 6.5, 5.6.6 */
+#define NOTIFY_PRESSED	0x80
 
-static ushort port;
-#undef MODULE_PARAM_PREFIX
-#define MODULE_PARAM_PREFIX "mk."
-module_param_named(power_button, port, ushort, 0);
-
-static void look(struct work_struct *work)
+static u32 pressed(void *unused)
 {
-	if (inw(port) & BUTTON) {
-		outw(BUTTON, port);
-		pr_info("The power button was pressed\n");
-		orderly_poweroff(true);
-	}
-	schedule_delayed_work(to_delayed_work(work), HZ);
+	pr_info("The power button was pressed\n");
+	orderly_poweroff(true);
+	return ACPI_INTERRUPT_HANDLED;
 }
-static DECLARE_DELAYED_WORK(looking, look);
 
+static void notified(acpi_handle button, u32 event, void *unused)
+{
+	if (event == NOTIFY_PRESSED)
+		pressed(NULL);
+}
+
+static acpi_status __init listen(acpi_handle button, u32 depth, void *unused, void **result)
+{
+	acpi_install_notify_handler(button, ACPI_DEVICE_NOTIFY, notified, NULL);
+	return AE_OK;
+}
+
+/* A machine has its button in fixed registers, as a device of AML, or in both ways. */
 static int __init power_init(void)
 {
-	if (!port)
+	if (acpi_disabled)
 		return 0;
-
-	outw(BUTTON, port);
-	outw(BUTTON, port + 2);
-	schedule_delayed_work(&looking, HZ);
+	if (!acpi_gbl_reduced_hardware && !(acpi_gbl_FADT.flags & ACPI_FADT_POWER_BUTTON))
+		acpi_install_fixed_event_handler(ACPI_EVENT_POWER_BUTTON, pressed, NULL);
+	acpi_get_devices(ACPI_BUTTON_HID_POWER, listen, NULL, NULL);
 	return 0;
 }
 late_initcall(power_init);

@@ -136,11 +136,7 @@ void exit_thread(struct task_struct *task)
 void arch_cpu_idle_enter(void)
 {
 	decouple_before_idle();
-}
-
-void arch_cpu_idle(void)
-{
-	mk_resume_linux(MK_RESUME_WAIT);
+	mk_plan_sleep();
 }
 
 /* A yield costs as much as a few pauses, and the holder of a lock mostly runs on another core. */

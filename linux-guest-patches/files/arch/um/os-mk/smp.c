@@ -89,21 +89,6 @@ void __init smp_prepare_boot_cpu(void)
 	mk_vcpu_of(0)->linux[2] = per_cpu_offset(0);
 }
 
-/* Returns the slot of a capability that sets @bit in @cpu's `pending`. */
-static int __init make_signal(unsigned int cpu, unsigned int bit)
-{
-	int slot = mk_slot_alloc(), err;
-
-	if (slot < 0)
-		return slot;
-	err = mk_invoke(MK_LINUX_CAP_CSPACE, MK_CSPACE_COPY, MK_LINUX_CAP_VCPU + cpu,
-			slot, MK_RIGHT_WRITE, 1ULL << bit);
-	if (!err)
-		return slot;
-	mk_slot_free(slot);
-	return err;
-}
-
 void __init smp_prepare_cpus(unsigned int max_cpus)
 {
 	unsigned int cpu;
@@ -111,8 +96,8 @@ void __init smp_prepare_cpus(unsigned int max_cpus)
 	mk_bit_handler(MK_PENDING_RESCHEDULE_BIT, reschedule);
 	mk_bit_handler(MK_PENDING_CALL_BIT, call_function);
 	for_each_possible_cpu(cpu) {
-		reschedule_slot[cpu] = make_signal(cpu, MK_PENDING_RESCHEDULE_BIT);
-		call_slot[cpu] = make_signal(cpu, MK_PENDING_CALL_BIT);
+		reschedule_slot[cpu] = mk_make_signal(cpu, MK_PENDING_RESCHEDULE_BIT);
+		call_slot[cpu] = mk_make_signal(cpu, MK_PENDING_CALL_BIT);
 		if (reschedule_slot[cpu] < 0 || call_slot[cpu] < 0) {
 			pr_err("CPU %u cannot be interrupted: errors %d, %d\n",
 			       cpu, reschedule_slot[cpu], call_slot[cpu]);
@@ -185,7 +170,7 @@ int __cpu_up(unsigned int cpu, struct task_struct *idle)
 	return err;
 }
 
-/* CPU 0 cannot go offline: it takes the interrupts of PCI devices without MSI. */
+/* CPU 0 cannot go offline: it takes the interrupts of pins. */
 bool arch_cpu_is_hotpluggable(int cpu)
 {
 	return cpu != 0;
@@ -217,7 +202,7 @@ void __noreturn arch_cpu_idle_dead(void)
 		xchg(&vcpu->pending, 0);
 		if (READ_ONCE(sleeper[cpu]) == STARTS)
 			break;
-		mk_resume_linux(MK_RESUME_WAIT);
+		mk_sleep_deeply();
 	}
 	mk_secondary_again(idle_stack(current));
 }

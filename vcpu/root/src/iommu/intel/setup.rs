@@ -10,13 +10,11 @@ use super::tables::{self as lookup, FORGET_BYTES, forget_all};
 use super::unit::{Setup, Unit, write_back};
 use crate::iommu::PAGE;
 use crate::iommu::failure::Failure;
-use crate::iommu::interrupts::interrupt_vector;
 use crate::iommu::lend::{Devices, LINUX, Lender};
 use crate::iommu::pages::{Pages, TABLES};
 use crate::iommu::refusals::listen;
 use crate::iommu::translation::{Tables, pages_for};
 use crate::iommu::unit::Unit as _;
-use crate::{pins, slots};
 
 /// Number of context tables for buses with lent devices.
 const LENDING_BUSES: u64 = 64;
@@ -37,13 +35,13 @@ pub fn set_up(boot: &RootBoot, dmar: &Dmar, spans: &[Range<u64>], blocked: bool)
     }
     // The units must use the same mode as the APICs (IRTA, EIME).
     abilities.wide &= boot.x2apic != 0;
-    let (mut setup, lender) = make_tables(boot, spans, &abilities)?;
+    let (mut setup, lender) = make_tables(spans, &abilities)?;
     setup.message = listen::<Unit>(dmar.units.len() as u64)?;
     units().try_for_each(|unit| unit.enable(&setup, blocked))?;
     Ok((abilities.interrupts, lender))
 }
 
-fn make_tables(boot: &RootBoot, spans: &[Range<u64>], abilities: &Abilities) -> Result<(Setup, Lender), Failure> {
+fn make_tables(spans: &[Range<u64>], abilities: &Abilities) -> Result<(Setup, Lender), Failure> {
     let form = abilities.form(spans.iter().map(|span| span.end).max().unwrap_or(0))?;
     let count = 2 + INTERRUPT_PAGES + 1 + LENDING_BUSES + pages_for(spans);
     let mut pages = Pages::of_units(count)?;
@@ -55,15 +53,6 @@ fn make_tables(boot: &RootBoot, spans: &[Range<u64>], abilities: &Abilities) -> 
     let translation = tables.begin()?;
     spans.iter().try_for_each(|span| tables.allow(translation, span))?;
     let linux = tables.reach(translation, LINUX);
-    if abilities.interrupts {
-        // The pins' numbers follow those of the messages. Their entries never change.
-        pins::make(Some(&|pin| MAX_MSI as u64 + pin))?;
-        let entries = interrupts.all.as_flattened_mut().as_chunks_mut::<2>().0;
-        for pin in 0..PINS {
-            entries[MAX_MSI + pin as usize] =
-                lookup::pin(interrupt_vector(slots::PINS + pin)?, boot.apic_id[0], abilities.wide);
-        }
-    }
     let devices =
         lookup::Devices::new(interrupts.all.as_flattened_mut(), &mut buses.all[0], devices.all, devices.at, linux);
     if !abilities.coherent {

@@ -71,11 +71,10 @@ pub fn interrupt(vector: u8, apic_id: u32, wide: bool, by: u64) -> [u64; 2] {
     [u64::from(target) << 32 | u64::from(vector) << 16 | 1, by]
 }
 
-/// The entry for an IOAPIC's pin, whose interrupt is level triggered.
-pub fn pin(vector: u8, apic_id: u32, wide: bool) -> [u64; 2] {
-    const LEVEL: u64 = 1 << 4;
+/// The entry for an IOAPIC's pin.
+pub fn pin(vector: u8, apic_id: u32, wide: bool, is_level: bool) -> [u64; 2] {
     let [entry, by] = interrupt(vector, apic_id, wide, 0);
-    [entry | LEVEL, by]
+    [entry | u64::from(is_level) << 4, by]
 }
 
 /// The second word of an entry that only this device (bus and function) may use, or all devices on

@@ -4,7 +4,6 @@
  */
 #include <linux/gfp.h>
 #include <linux/init.h>
-#include <linux/moduleparam.h>
 #include <linux/mutex.h>
 #include <linux/rcupdate.h>
 #include <linux/slab.h>
@@ -97,15 +96,9 @@ static void free_seats(struct work_struct *work)
 
 static DECLARE_DELAYED_WORK(free_work, free_seats);
 
-/* Set by the root task on the command line if devices reach no memory but Linux's. */
-static bool dma_confined;
-#undef MODULE_PARAM_PREFIX
-#define MODULE_PARAM_PREFIX "mk."
-module_param(dma_confined, bool, 0);
-
 bool decouple_dma_confined(void)
 {
-	return dma_confined;
+	return mk_dma_confined;
 }
 
 /**
@@ -147,8 +140,10 @@ void decouple_seat_left(struct decouple_seat *seat)
 	if (!seat->core->taken)
 		decouple_note_host(seat->core->number, NULL);
 	decouple_end_loan(seat->core->number);
-	if (!seat->core->taken)
+	if (!seat->core->taken) {
 		decouple_review_siblings(seat->core->number);
+		mk_replan_sleep(seat->core->number);
+	}
 	/* Wait a second: the next job may need the seats again. */
 	if (!seat->core->taken && seat->core->seats->next)
 		schedule_delayed_work_on(decouple_housekeeper(), &free_work, HZ);

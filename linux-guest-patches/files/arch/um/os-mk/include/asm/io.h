@@ -13,12 +13,11 @@
  * physical address of device memory is its machine address plus this constant. So the two can
  * never overlap.
  */
-#define MK_DEVICE_PHYS	(1ULL << 45)
-
-void __iomem *mk_map_device(u64 slot, u64 offset, size_t size, u64 flags);
+#define MK_DEVICE_PHYS	(1ULL << 52)
 
 void __iomem *ioremap(phys_addr_t phys, size_t size);
 #define ioremap ioremap
+#define ioremap_cache ioremap
 void __iomem *ioremap_wc(phys_addr_t phys, size_t size);
 #define ioremap_wc ioremap_wc
 void iounmap(volatile void __iomem *addr);
@@ -57,5 +56,8 @@ MK_PORT(l, u32);
 #define PIO_RESERVED	0x40000UL
 
 #include <asm-generic/io.h>
+
+/* Ports have no memory that PCI could map. */
+#undef PCI_IOBASE
 
 #endif /* __UM_MK_IO_H */

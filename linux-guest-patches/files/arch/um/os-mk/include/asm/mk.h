@@ -84,6 +84,16 @@ void mk_bit_handler(unsigned int bit, void (*fn)(unsigned int bit));
  */
 long mk_space_until_sleep(struct mm_struct *mm);
 
+/*
+ * Maps one frame of a device for a moment, and returns its address or an ERR_PTR(). Unlike
+ * ioremap() this never sleeps. Interrupts are off until the page is closed.
+ */
+void *mk_open_device_page(unsigned long pfn);
+void mk_close_device_page(void);
+
+/* Linux's frame number for a machine address. Check it with pfn_valid(). */
+#define mk_pfn_at(address)	(PHYS_PFN(address) - PHYS_PFN(mk_boot->dma_base))
+
 /* Brings the newest extended state of @task to its memory, mk_xstate(). */
 void mk_fpu_save(struct task_struct *task);
 

@@ -14,6 +14,8 @@
 #define HUGETLB_PAGE_ORDER	(HPAGE_SHIFT - PAGE_SHIFT)
 /* Number of hugetlb's page sizes: 2 MiB and 1 GiB */
 #define HUGE_MAX_HSTATE	2
+/* Large memory of devices gets huge pages. */
+#define IOREMAP_MAX_ORDER	HPAGE_SHIFT
 
 #ifndef __ASSEMBLY__
 

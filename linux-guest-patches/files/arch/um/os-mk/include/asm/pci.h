@@ -17,10 +17,11 @@ struct irq_domain;
 
 struct irq_domain *mk_msi_domain(void);
 
-#ifdef CONFIG_NUMA
 struct pci_bus;
 
 int mk_pci_node(const struct pci_bus *bus);
+
+#ifdef CONFIG_NUMA
 #define pcibus_to_node(bus)	mk_pci_node(bus)
 #define cpumask_of_pcibus(bus)	cpumask_of_node(pcibus_to_node(bus))
 #endif
