@@ -23,6 +23,7 @@
 #include <linux/slab.h>
 #include <linux/timex.h>
 #include <linux/uaccess.h>
+#include <linux/vmalloc.h>
 #include <asm/trapnr.h>
 #include "log.h"
 
@@ -300,7 +301,7 @@ void decouple_free_log(struct decouple_log *log)
 	list_del(&log->list);
 	WRITE_ONCE(decouple_logs, decouple_logs - 1);
 	spin_unlock(&decouple_lock);
-	kvfree(log);
+	vfree(log);
 }
 
 /* ---- The reader */
@@ -327,7 +328,7 @@ static struct decouple_log *get_log(struct decouple_log **own)
 	if (log)
 		return log;
 	/* The reader gets only events that were written, so the chunks need no zeros. */
-	log = kvmalloc(sizeof(*log), GFP_KERNEL_ACCOUNT);
+	log = __vmalloc(sizeof(*log), GFP_KERNEL_ACCOUNT);
 	if (!log)
 		return ERR_PTR(-ENOMEM);
 	log->reader = current_fsuid();
@@ -347,7 +348,7 @@ static struct decouple_log *get_log(struct decouple_log **own)
 		log = NULL;
 	}
 	spin_unlock(&decouple_lock);
-	kvfree(log);
+	vfree(log);
 	/* Pairs with the store above, by this thread or another. */
 	return smp_load_acquire(own) ?: ERR_PTR(-EDQUOT);
 }

@@ -335,6 +335,8 @@ struct decouple_event {
  *
  * The first request begins the log, for threads that get a core afterwards. It has only threads
  * whose counters that request's caller could read. The events of one thread come in their order.
+ * A request with @count 0 logs each trap that has not ended, with an end of 0. It comes again when
+ * it ends. EDQUOT: the user's logs would take more than a 32nd of the memory.
  */
 struct decouple_events {
 	__u32 flags;
