@@ -30,7 +30,7 @@ const ROOT_UUID: &str = "74616365-7400-4000-8000-726f6f740000";
 /// of the disk's driver, and waits for it, because a USB stick takes a while to appear. Linux's log
 /// goes to the screen, if there is one, and to the serial line. A crash leaves a dump.
 pub fn command_line(service: Service, words: &str) -> String {
-    let words = format!("root=PARTUUID={ROOT_UUID} rootwait keep_bootcon tacet.crash=192M tacet_dhcp {words}");
+    let words = format!("root=PARTUUID={ROOT_UUID} rootwait=120 keep_bootcon tacet.crash=192M tacet_dhcp {words}");
     // tty0 comes before the other console: programs get the last console that exists.
     format!("console=tty0 {}", tacet_command_line(service, &words))
 }
