@@ -148,7 +148,7 @@ long mk_tiles_prctl(int option, unsigned long arg)
 	case ARCH_GET_XCOMP_SUPP:
 		return put_user(features, (u64 __user *)arg);
 	default:
-		if (arg > ARCH_XCOMP_TILEDATA)
+		if (arg > ARCH_XCOMP_TILEDATA && (arg >= BITS_PER_LONG || !(features & BIT(arg))))
 			return -EINVAL;
 		return arg == ARCH_XCOMP_TILEDATA && mk_has_tiles() ? permit() : -EOPNOTSUPP;
 	}
