@@ -552,6 +552,8 @@ static int read_log(struct decouple_events *request)
 
 	request->now = __builtin_ia32_rdtsc();
 	request->ns_per_billion = 1000000000;
+	if (!request->count)
+		return 0;
 	request->count = ++requests == 2;
 	if (requests == 1) {
 		came.tid = getpid();
