@@ -1,7 +1,6 @@
 //! The sleep of a core that has nothing to do.
 
-use crate::percore::Core;
-use crate::{arch, get};
+use crate::{arch, get, percore::Core};
 
 /// Waits for an interrupt. A core sleeps no deeper than its lighter hardware thread, so a compute core without a thread
 /// takes the state that Linux has named.
