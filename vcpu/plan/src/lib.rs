@@ -39,7 +39,7 @@ pub struct Machine<'a> {
     pub free: &'a [Window],
     /// Bits of a machine address, without those that choose a key of encryption.
     pub address_bits: u32,
-    /// All RAM, in whole pages.
+    /// All RAM and the boot archive, in whole pages.
     pub ram: &'a [Window],
     pub ioapics: &'a [u32],
     pub srat: &'a [u8],

@@ -16,9 +16,9 @@ pub type Windows = heapless::Vec<Range<u64>, MAX_WINDOWS>;
 
 /// `end`: the end of the machine addresses. `units`: the registers of the IOMMUs.
 pub fn beside(end: u64, ram: &[Window], ioapics: &[u32], units: impl Iterator<Item = Range<u64>>) -> Windows {
-    let ram = ram.iter().take(MAX_UNTYPED).map(|ram| ram.address..ram.address.saturating_add(ram.bytes));
+    let ram = ram.iter().take(MAX_UNTYPED + 1).map(|ram| ram.address..ram.address.saturating_add(ram.bytes));
     let ioapics = ioapics.iter().take(MAX_IOAPICS).map(|&address| u64::from(address) & !(PAGE - 1));
-    let kept: heapless::Vec<_, { MAX_UNTYPED + MAX_IOAPICS + MAX_UNITS + 1 }> =
+    let kept: heapless::Vec<_, { MAX_UNTYPED + MAX_IOAPICS + MAX_UNITS + 2 }> =
         ram.chain(ioapics.map(|page| page..page + PAGE)).chain(units.take(MAX_UNITS)).chain([APICS]).collect();
     let mut windows = Windows::new();
     for span in without(0..end, &kept) {

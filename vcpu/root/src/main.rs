@@ -41,6 +41,7 @@ mod program {
     use plan::Plan;
     use plan::options::{self, Options, Reason};
 
+    use crate::slots::must;
     use crate::{acpi, cores, crash, iommu, linux, memory, pci, pins, ports, watchdog};
 
     /// How a run ends; QEMU exits with status * 2 + 1.
@@ -72,11 +73,15 @@ mod program {
 
     fn make_plan(boot: &RootBoot, options: &Options) -> Result<Plan, Reason> {
         let [srat, slit, mcfg, dmar, ivrs] = acpi::tables(boot);
+        // The end of the boot archive can lie in memory that the firmware still lists as its own.
+        let [address, bytes] = must("the boot archive", abi::ROOT_CAP_MODULE, abi::RANGE_ADDRESS, &[])?;
+        let ram: heapless::Vec<_, { abi::MAX_UNTYPED + 1 }> =
+            core::iter::once(abi::Window { address, bytes }).chain(boot.ram).collect();
         let machine = plan::Machine {
             cores: &boot.apic_id[..boot.cores as usize],
             free: &boot.untyped[..boot.untyped_count as usize],
             address_bits: cores::address_bits(),
-            ram: &boot.ram,
+            ram: &ram,
             ioapics: boot.ioapics.split(|&address| address == 0).next().unwrap_or_default(),
             srat,
             slit,
