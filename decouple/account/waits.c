@@ -27,19 +27,16 @@
 enum { SHARED_WAITS = 1 << 16, OWN_WAITS = 1 << 12 };
 /* Beyond this size of the file, further ranks leave their waits out. */
 enum { ENOUGH_BYTES = 8 << 20 };
-/* A loop that only polls has fewer ticks between two tests. */
-enum { WORK_TICKS = 4096 };
-enum { MOST_RETRIES = 0xffffff };
 
-/* The times are ticks of the time-stamp counter. src/waits.rs explains the other fields. */
-struct wait { uint64_t begin, end, call : 8, caller : 32, retries : 24; };
+/* The times are ticks of the time-stamp counter. A site is the caller's address, and the call in the lowest byte. */
+struct wait { uint64_t begin, end, site; };
 struct ring { uint64_t count, thread; struct wait waits[]; };
 struct moment { uint64_t ticks, ns; };
 
 static struct ring *ring;
 static uint64_t mask;
-/* The tests that have failed since the last wait. `since` is the begin of the last ones in a row, or 0. */
-static struct { uint64_t since, until, retries; } failed;
+/* The first of the tests that have failed since the last wait, or 0. */
+static uint64_t testing_since;
 /* For the file. A child that the rank forks has a copy of the ring. */
 static struct moment loaded;
 static uint64_t first_end;
@@ -112,28 +109,15 @@ __attribute__((noinline, cold)) static int prepare(void **next, const char *name
 	return role == NOTES;
 }
 
-static inline void note(uint64_t begin, void *caller, int call, uint64_t retries)
+static inline void note(uint64_t begin, void *caller, int call)
 {
 	uint64_t count = ring->count, end = __builtin_ia32_rdtsc();
 
-	ring->waits[count & mask] = (struct wait) { begin, end, call, (uint64_t)caller, retries };
+	ring->waits[count & mask] = (struct wait) { begin, end, (uint64_t)caller << 8 | call };
 	__atomic_store_n(&ring->count, count + 1, __ATOMIC_RELEASE);
-	failed.since = failed.retries = 0;
+	testing_since = 0;
 	if (!count)
 		first_end = end;
-}
-
-/* The wait lasts from the first of the tests in a row to the one that succeeds. Work between two tests begins a new row. */
-static inline void note_test(uint64_t begin, void *caller, int call, int has_succeeded)
-{
-	if (!failed.since || begin - failed.until > WORK_TICKS) {
-		failed.retries += failed.since && !has_succeeded && failed.retries < MOST_RETRIES;
-		failed.since = begin;
-	}
-	if (has_succeeded)
-		note(failed.since, caller, call, failed.retries);
-	else
-		failed.until = __builtin_ia32_rdtsc();
 }
 
 #define PARAMETERS_6 long a, long b, long c, long d, long e, long f
@@ -162,8 +146,11 @@ static inline void note_test(uint64_t begin, void *caller, int call, int has_suc
 	}
 /* Fortran's bindings call the second name. */
 #define BOTH(name, slots, afterwards) HOOK(MPI_##name, slots, afterwards) HOOK(PMPI_##name, slots, afterwards)
-#define WAIT(name, slots) BOTH(name, slots, note(begin, __builtin_return_address(0), __LINE__, 0))
-#define TEST(name, flag) BOTH(name, 6, note_test(begin, __builtin_return_address(0), __LINE__, !result && *(int *)flag))
+#define WAIT(name, slots) BOTH(name, slots, note(begin, __builtin_return_address(0), __LINE__))
+/* The wait lasts from the first test to the one that sets its flag. */
+#define TEST(name, flag)									\
+	BOTH(name, 6, testing_since = testing_since ?: begin;					\
+		      if (!result && *(int *)flag) note(testing_since, __builtin_return_address(0), __LINE__))
 #include "waits.def"
 
 /* One write: the ticks from the first wait to the last, the same in nanoseconds, the number of waits that follow, and those. */

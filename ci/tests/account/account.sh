@@ -2,7 +2,7 @@
 # decouple --account on a machine with five compute cores: account.sh SYSTEM short|whole
 # shellcheck source=mk/emulator/guest/tap.sh
 . ./tap.sh
-system=$1 extent=$2 cpus_per_core=2 call=MPI_Allreduce
+system=$1 extent=$2 cpus_per_core=2
 # shellcheck source=fwq/lab/programs/lab.sh
 . ./lab.sh
 echo 1 >/sys/module/decouple/parameters/all_users
@@ -28,7 +28,7 @@ is_near() { echo "$1 for $2" && ((10 * $1 >= 9 * $2 && 10 * $1 <= 11 * $2)); }
 names() {
 	local step cause work whole times late named
 	IFS=: read -r _ _ step cause work whole < <(grep "^planted:$1:" out) || return
-	times=$(grep "before $call no. $step</td><td>[^<]*</td><td>$1</td><td>${cause//\'/.*}" report/report.html | grep -oE '[0-9.]+ (µs|ms)' |
+	times=$(grep "before MPI_Allreduce no. $step</td><td>[^<]*</td><td>$1</td><td>${cause//\'/.*}" report/report.html | grep -oE '[0-9.]+ (µs|ms)' |
 		awk '{ printf "%d ", $1 * ($2 == "ms" ? 1e6 : 1e3) }')
 	cat out told
 	read -r late named _ <<<"$times"
@@ -37,11 +37,9 @@ names() {
 
 tells_steps() { rm -rf report told && "$@" && grep -q 'late by rank' said && fwq report account --out report >told; }
 
-# finds_plants LIBRARY COMMAND...: each step ends with $call.
+# finds_plants LIBRARY COMMAND...
 finds_plants() {
-	local words=(56 plant)
-	[ "$call" = MPI_Allreduce ] || words+=(test)
-	check "$1: a user's job with five delays runs, and tells its slowest steps" tells_steps "${@:2}" "${words[@]}"
+	check "$1: a user's job with five delays runs, and tells its slowest steps" tells_steps "${@:2}" 56 plant
 	local rank causes=('a write' 'a burst of page faults' "another thread's munmap" 'a signal' 'longer work')
 	for rank in "${!causes[@]}"; do
 		check "$1: ${causes[rank]} has its rank, step and cause, and its time within a tenth" names "$rank"
@@ -135,9 +133,7 @@ tells_sibling() {
 	echo "$ns" && ((ns >= 20000000 && ns <= 25000000))
 }
 
-with_openmpi_4=(accounted mpirun -n 5 --oversubscribe --bind-to none decouple --account account ./heat-mpi)
-[ "$system" != boot-mode ] || call=MPI_Test finds_plants 'between two tests' "${with_openmpi_4[@]}"
-finds_plants 'Open MPI 4' "${with_openmpi_4[@]}"
+finds_plants 'Open MPI 4' accounted mpirun -n 5 --oversubscribe --bind-to none decouple --account account ./heat-mpi
 check 'fwq report joins the ranks, with a track for each' has_tracks
 check 'the account costs a job at most 0.1 %' costs_little "$([ "$extent" = whole ] && echo 400 || echo 60)"
 check "the calls and the faults add up to the program's own measurement" adds_up

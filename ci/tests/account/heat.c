@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT OR Apache-2.0 */
 /*
- * heat STEPS [plant [test]]: heat conduction on a strip for each rank, with a halo exchange and a reduction in each step.
+ * heat STEPS [plant]: heat conduction on a strip for each rank, with a halo exchange and a reduction in each step.
  *
  * With `plant` each of five ranks is delayed once. It prints the step, the cause, and the ns by which that step's work and the
  * whole step took longer than the median. The program runs in parallel time, where a tick is a nanosecond.
- * With `test` no call blocks for the reduction, and the work lies between two tests.
  */
 #include "../../../fwq/lab/programs/calls/common.h"
 #include <mpi.h>
@@ -12,7 +11,6 @@
 #include <semaphore.h>
 
 enum { SIDE = 32, WORK_NS = 300000, PAGES = 60, APART = 1 << 20, STEPS_APART = 8, MOST_STEPS = 1000, UNMAPS = 400, SHARED_BYTES = 8 << 20 };
-enum { UNUSED_TAG = 2 };
 enum plant { WRITE, FAULTS, MUNMAP, SIGNAL, WORK, NONE };
 static const char *const names[] = { "write", "page faults", "another thread's munmap", "signals", "the program's own work" };
 
@@ -105,15 +103,6 @@ static void delay(enum plant plant)
 		compute(150000);
 }
 
-static void reduce_by_tests(double *own, double *largest)
-{
-	MPI_Request request;
-
-	MPI_Iallreduce(own, largest, 1, MPI_DOUBLE, MPI_MAX, MPI_COMM_WORLD, &request);
-	for (int is_done = 0; !is_done;)
-		MPI_Test(&request, &is_done, MPI_STATUS_IGNORE);
-}
-
 static int compare(const void *one, const void *other) { return *(const long *)one - *(const long *)other; }
 
 static long beyond_median(long *times, int steps, int step)
@@ -126,7 +115,7 @@ static long beyond_median(long *times, int steps, int step)
 
 int main(int count, char **words)
 {
-	int steps = atoi(words[1]), provided, has_message, late_step = 0;
+	int steps = atoi(words[1]), provided, late_step = 0;
 	long works[MOST_STEPS] = { 0 }, wholes[MOST_STEPS] = { 0 }, begin = 0;
 
 	MPI_Init_thread(&count, &words, MPI_THREAD_FUNNELED, &provided);
@@ -151,17 +140,12 @@ int main(int count, char **words)
 			sem_post(&soon);
 		exchange_halo(u);
 		after_halo = __rdtsc();
-		if (count > 3)
-			MPI_Iprobe(MPI_ANY_SOURCE, UNUSED_TAG, MPI_COMM_WORLD, &has_message, MPI_STATUS_IGNORE);
 		delay(step == late_step ? rank : NONE);
 		sweep(u, next);
 		works[step - 1] = __rdtsc() - after_halo;
 		if (step == late_step)
 			phase = AFTER;
-		if (count > 3)
-			reduce_by_tests(next + SIDE + 1, &largest);
-		else
-			MPI_Allreduce(next + SIDE + 1, &largest, 1, MPI_DOUBLE, MPI_MAX, MPI_COMM_WORLD);
+		MPI_Allreduce(next + SIDE + 1, &largest, 1, MPI_DOUBLE, MPI_MAX, MPI_COMM_WORLD);
 		wholes[step - 1] = __rdtsc() - after_halo;
 	}
 	if (!rank)

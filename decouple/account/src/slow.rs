@@ -2,8 +2,6 @@
 //!
 //! A step is slow if it took longer than the usual step at its place in the program. The rank that caused that has waited no longer
 //! than usual, whereas all other ranks have waited for it. So the ranks need no common clock, and exchange nothing.
-//!
-//! A rank can also wait by working or sleeping between its tests. It then retries more often than usual.
 
 use crate::cause::Cause;
 use crate::median;
@@ -37,7 +35,6 @@ pub struct Timed {
     /// Its delays are all events that have stopped the thread.
     step: SlowStep,
     times: Times,
-    retries: u64,
     /// Events that may have made the work take longer.
     suspects: Vec<Part>,
 }
@@ -45,7 +42,7 @@ pub struct Timed {
 impl Timed {
     /// `events` are those of all threads that may overlap the step. `thread` is the one that waits.
     pub fn new(step: Step, (number, call, nth): (u64, u8, Option<u64>), thread: i32, events: &[Span]) -> Self {
-        let (mut delays, mut suspects, retries) = (Vec::new(), Vec::new(), step.retries);
+        let (mut delays, mut suspects) = (Vec::new(), Vec::new());
         let mut times = Times { work: step.arrival - step.begin, wait: step.end - step.arrival };
         for event in events {
             let within = |begin: u64, end: u64| {
@@ -66,7 +63,7 @@ impl Timed {
             }
         }
         let step = SlowStep { number, call, nth, begin: step.begin, end: step.end, late_ns: 0, delays, work_ns: 0 };
-        Self { step, times, retries, suspects }
+        Self { step, times, suspects }
     }
 
     pub fn work_ns(&self) -> u64 {
@@ -80,8 +77,7 @@ impl Timed {
     /// `peers` are the steps that have run the same code, with this one.
     fn judge(&self, usual: &Usual, peers: &[&Self]) -> Option<SlowStep> {
         let late_ns = self.ns().saturating_sub(usual.ns);
-        let filled = (self.ns() - self.times.wait) / (self.retries + 1) * self.retries.saturating_sub(usual.retries);
-        if late_ns < LEAST_NS || (self.times.wait + filled).saturating_sub(usual.times.wait) > late_ns / 2 {
+        if late_ns < LEAST_NS || self.times.wait.saturating_sub(usual.times.wait) > late_ns / 2 {
             return None;
         }
         let unusual = |parts: fn(&Self) -> &[Part]| {
@@ -111,15 +107,13 @@ impl Timed {
 
 struct Usual {
     times: Times,
-    retries: u64,
     ns: u64,
 }
 
 impl Usual {
     fn of(peers: &[&Timed]) -> Self {
         let of = |time: fn(&Timed) -> u64| median(peers.iter().map(|peer| time(peer)).collect());
-        let times = Times { work: of(|it| it.times.work), wait: of(|it| it.times.wait) };
-        Self { times, retries: of(|it| it.retries), ns: of(Timed::ns) }
+        Self { times: Times { work: of(|it| it.times.work), wait: of(|it| it.times.wait) }, ns: of(Timed::ns) }
     }
 }
 
@@ -154,7 +148,7 @@ impl Place {
             let usual = Usual::of(&peers);
             let judge = |timed: &Timed| match peers.len() {
                 // A step that the program does not repeat is late only by its delays.
-                ..3 => timed.judge(&Usual { ns: timed.times.work + timed.times.wait, ..Usual::of(&[timed]) }, &[]),
+                ..3 => timed.judge(&Usual { times: timed.times, ns: timed.times.work + timed.times.wait }, &[]),
                 _ => timed.judge(&usual, &peers),
             };
             slowest.extend((first..steps.len()).filter(|at| at % period == phase).filter_map(|at| judge(&steps[at])));

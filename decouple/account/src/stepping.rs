@@ -48,7 +48,7 @@ impl Stepping {
             rest = later;
         }
         let (ticks, ns, waits) = ranks.iter().copied().max_by_key(|rank| rank.2.len()).unwrap_or_default();
-        let steps = regular(&Vec::from_iter(waits.iter().copied().map(Wait::new)));
+        let steps = regular(&Vec::from_iter(waits.iter().map(|&[begin, end, site]| Wait { begin, end, site })));
         let mean =
             |steps: &[Step]| steps.iter().map(|step| (step.end - step.begin) as f64).sum::<f64>() / steps.len() as f64;
         if steps.len() < LEAST_STEPS || ticks == 0.0 {

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub const RING: &str = "TACET_WAITS_RING";
 pub const FILE: &str = "TACET_WAITS_FILE";
 
-const SITE_BITS: u32 = 40;
 const SHARED_WAITS: u64 = 1 << 16;
 /// A shared ring: its count, its thread, and its waits.
 pub type Ring = [AtomicU64; 2 + 3 * SHARED_WAITS as usize];
@@ -16,26 +15,19 @@ pub type Ring = [AtomicU64; 2 + 3 * SHARED_WAITS as usize];
 pub struct Wait {
     pub begin: u64,
     pub end: u64,
-    /// The low half of the caller's address, and the call in the lowest byte.
+    /// The caller's address, and the call in the lowest byte.
     pub site: u64,
-    /// For a test: how often the rank has come back from other work, and has tested in vain again.
-    pub retries: u64,
 }
 
 impl Wait {
-    /// From the three words of waits.c.
-    pub fn new([begin, end, rest]: [u64; 3]) -> Self {
-        Self { begin, end, site: rest & ((1 << SITE_BITS) - 1), retries: rest >> SITE_BITS }
-    }
-
     pub fn call(self) -> u8 {
         self.site as u8
     }
 
     /// The step from the end of `previous` to the end of this wait.
     pub fn step_after(self, previous: Self) -> Step {
-        let (arrival, place) = (self.begin.max(previous.end), (previous.site, self.site));
-        Step { begin: previous.end, arrival, end: self.end.max(arrival), place, retries: self.retries }
+        let arrival = self.begin.max(previous.end);
+        Step { begin: previous.end, arrival, end: self.end.max(arrival), place: (previous.site, self.site) }
     }
 }
 
@@ -47,7 +39,6 @@ pub struct Step {
     pub end: u64,
     /// The sites of the waits before and after the work. Steps with one place run the same code.
     pub place: (u64, u64),
-    pub retries: u64,
 }
 
 pub fn name_of(call: u8) -> String {
@@ -75,7 +66,7 @@ pub fn read(ring: &Ring, next: &mut u64) -> Batch {
     let first = oldest(count).max(*next).min(count);
     let wait = |number: u64| {
         let at = 2 + 3 * (number % SHARED_WAITS);
-        Wait::new([at, at + 1, at + 2].map(word))
+        Wait { begin: word(at), end: word(at + 1), site: word(at + 2) }
     };
     let mut waits = Vec::from_iter((first..count).map(wait));
     let earlier = oldest(word(0)).clamp(first, count);

@@ -36,7 +36,7 @@ fn simulate(ranks: u32, steps: u64, plant: impl Fn(u32, u64) -> Plant) -> Job {
                     end: now + end,
                 }));
                 let end = now + WORK + (0..ranks).map(|other| plant(other, step).1).max().unwrap() + 500;
-                waits.push(Wait::new([now + WORK + late, end, ALLREDUCE]));
+                waits.push(Wait { begin: now + WORK + late, end, site: ALLREDUCE });
                 now = end;
             }
             recorder.add(Batch { thread: THREAD, earlier, waits }, events);
@@ -133,27 +133,9 @@ fn steps_of_different_lengths_behind_one_wrapper_are_not_late() {
 }
 
 #[test]
-fn a_rank_that_works_until_its_test_succeeds_is_late_only_by_longer_work() {
-    let (mut recorder, mut end) = (Recorder::new(identity(0, 1)), 0);
-    let wait = |step| {
-        let (work, retries) = match step {
-            20 => (9 * WORK, 3),
-            40 => (9 * WORK, 8),
-            _ => (4 * WORK, 3),
-        };
-        end += work;
-        Wait { begin: end - 100, end, site: ALLREDUCE, retries }
-    };
-    let came = Event { what: What::Came, thread: THREAD, begin: 0, end: 0 };
-    recorder.add(Batch { thread: THREAD, earlier: 0, waits: (1..64).map(wait).collect() }, [came]);
-    let late = Vec::from_iter(recorder.account(end, true).slowest.iter().map(|step| (step.number, step.work_ns)));
-    assert_eq!(late, [(20, 5 * WORK)]);
-}
-
-#[test]
 fn waits_that_were_overwritten_are_told() {
     let mut recorder = Recorder::new(identity(0, 1));
-    recorder.add(Batch { thread: THREAD, earlier: 9, waits: vec![Wait::new([1, 2, ALLREDUCE])] }, []);
+    recorder.add(Batch { thread: THREAD, earlier: 9, waits: vec![Wait { begin: 1, end: 2, site: ALLREDUCE }] }, []);
     let gaps = Job { ranks: vec![recorder.account(3, true)] }.gaps();
     assert!(gaps.iter().any(|gap| gap.contains("too many waits")), "{gaps:?}");
 }
