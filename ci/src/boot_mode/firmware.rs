@@ -95,7 +95,7 @@ const CASES: &[Case] = &[
     Case {
         name: "a card is plugged in",
         scene: "plug",
-        arguments: "-device pcie-root-port,id=port,chassis=1",
+        arguments: "-device pcie-root-port,id=spare,chassis=1",
         is_only_whole: true,
         ..PLAIN
     },
@@ -157,7 +157,7 @@ fn error_sources(folder: &Path) -> Result<String> {
 
 fn answer(monitor: &mut Monitor, line: &str) -> Result<()> {
     let command = match line.split_once(' ').unwrap_or((line, "")) {
-        ("plug", _) => "device_add virtio-net-pci,romfile=,bus=port",
+        ("plug", _) => "device_add virtio-net-pci,romfile=,bus=spare",
         ("press", _) => "system_powerdown",
         ("halted", cores) => await_halted(monitor, cores).map(|()| "system_powerdown")?,
         _ => return Ok(()),
