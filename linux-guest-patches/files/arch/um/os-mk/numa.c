@@ -71,7 +71,7 @@ static int __init cpu_distance(unsigned int from, unsigned int to)
 }
 
 /*
- * Each CPU's variables lie on its node. Those that come later keep the same distances in vmalloc's
+ * Each CPU's variables lie on its node. Later variables keep the same distances in vmalloc's
  * addresses, which therefore must be more than those of the memory.
  */
 void __init setup_per_cpu_areas(void)
